@@ -78,7 +78,7 @@ class Settings:
       If both are 0, the current ports stay.
     - `announce_bus_port`: the announced bus port. If it is 0, the current port stays.
     - `has_external_port`: cluster-external-port or cluster-external-tls-port is set.
-    - `relay_key`: in an unsharded cluster, the secret that a member needs to relay clients to this node.
+    - `relay_key`: if standalone-port is in use, the secret that a member needs to relay clients to this node.
     - `secret`: returns that many secure random bytes. Without it, as in simulations, keys are predictable.
     - `replicates_by_tls`: replicas connect to their primary's TLS port.
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.

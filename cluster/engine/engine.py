@@ -27,6 +27,7 @@ from starling.cluster.engine.expiry import install_expiry_callbacks
 from starling.cluster.engine.library_commands import record_effects
 from starling.cluster.engine.lost_slots import LostSlots
 from starling.cluster.engine.propagate import Propagation, WriteObserver
+from starling.cluster.engine.routed import CONTROL, ENTRY_CHECKS, STREAM_CHECKS, control, mark_rejection
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
@@ -283,6 +284,8 @@ class Engine:
         """
         if session.kind is _REPLICA and self._serve_ack(session, argv):
             return NO_REPLY
+        if session.origin.stream is not None and argv[0] == CONTROL:
+            return control(self._server, session, session.origin.stream, argv)
         if session.has_deferred_pushes:
             self._server.tracking.send_deferred()
             self._server.pubsub.send_deferred()
@@ -361,7 +364,8 @@ class Engine:
             return LATER
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
-        for check in SENTINEL_CHECKS if is_sentinel else CHECKS:
+        router, checks = session.origin.router, CHECKS if session.origin.stream is None else STREAM_CHECKS
+        for check in SENTINEL_CHECKS if is_sentinel else checks if router is None else ENTRY_CHECKS:
             error = check(self._server, request)
             if error is LATER:
                 self._postponed[session] = session.waiting = session.context.argv = argv
@@ -374,6 +378,8 @@ class Engine:
             session.slot = found.slot(argv)
         if session.queue is not None and found.name not in UNQUEUED:
             return self._enqueue(session, argv)
+        if router is not None and router.forward(found, argv, queued):
+            return NO_REPLY
         if request.any("runs_scripts"):
             return self.script_calls.serve(session, found, argv)
         return self.executor.call(session, found, argv)
@@ -384,6 +390,8 @@ class Engine:
 
     def _reject(self, session: Session, entry: CommandEntry | None, error: ErrorReply) -> ErrorReply:
         """Counts a rejected request and fails the client's transaction, if any. Returns the error to send."""
+        if session.origin.stream is not None:
+            error = mark_rejection(self._server, session, session.origin.stream, error)
         if entry is not None:
             entry.stats.rejected_calls += 1
         if session.queue is not None:

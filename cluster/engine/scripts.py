@@ -18,6 +18,7 @@ from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import ALL, Propagation
+from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, SEES_ONE_SHARD
 from starling.cluster.engine.script_view import ScriptView, write_error
 from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
@@ -421,7 +422,9 @@ class ScriptCalls:
         the same slot as those that it accessed earlier.
         """
         server, client = self._server, self._context.client
-        if not entry.is_keyed or (server.core is None and client.slot == _SEVERAL_SLOTS):
+        if not entry.is_keyed:
+            return SCRIPT_LEFT_SLOT if entry.name in SEES_ONE_SHARD and client.origin.stream else None
+        if server.core is None and client.slot == _SEVERAL_SLOTS:
             return None
         slot = entry.slot(argv)
         if slot == _NO_KEYS:
@@ -431,6 +434,8 @@ class ScriptCalls:
             if server.core is None:
                 return None
             slot = max(slot, 0)
+        elif slot != client.slot and client.origin.stream and slot != self._declared_slot(running.argv):
+            return SCRIPT_LEFT_SLOT  # Even if this node has the slot, the script would fail after scaling.
         if slot < 0 or not self._serving_slots[slot]:
             request, view = Request(server, self._session, argv, entry, []), self._view
             message = checks.check_slot(server, request)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from starling.cluster.engine.checks import PASS, UNBLOCKING_CHECKS, Request, redirect_error
 from starling.cluster.engine.command_table import CommandTable
+from starling.cluster.engine.routed import mark_rejection
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.session.waiters import Waiter
@@ -107,6 +108,11 @@ class Unblocker:
     def _reply(self, waiter: Waiter, reply: Reply) -> None:
         if type(reply) is ErrorReply:
             self._server.statistics.count_error(reply)
+            session = waiter.session
+            if session.origin.stream is not None and reply is session.rejection:
+                reply = session.rejection = mark_rejection(
+                    self._server, session, session.origin.stream, reply
+                )
         self._waiters.forget(waiter)
         waiter.session.finish(reply)
 
@@ -142,6 +148,8 @@ class Unblocker:
             if waiter.outlasts_demotion:
                 continue
             redirect = redirect_error(self._server, waiter.session)
+            if waiter.session.origin.stream is not None:
+                redirect = waiter.session.rejection = CLUSTER_DOWN  # Its entry node resends the request.
             if redirect is not None:
                 self.end(waiter, redirect)
                 continue

@@ -61,6 +61,8 @@ from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.standalone.handshake import KEY_BYTES
 from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.standalone.relay import RelayPort
+from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
@@ -110,7 +112,8 @@ class ServerNode:
         self.background = Background(world, self.clock, self.after_requests)
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process)
         self.replication = Replication(options, world.random)
-        self.settings = Settings(relay_key=world.secret(KEY_BYTES) if options.cluster_unsharded else b"")
+        relays = options.cluster_unsharded or options.has_standalone_port()
+        self.settings = Settings(relay_key=world.secret(KEY_BYTES) if relays else b"")
         self.bus_port = options.bus_port()
         """The cluster bus port. It stays the same when CONFIG SET changes the client port."""
         update_settings(self.settings, options, self.bus_port)
@@ -261,8 +264,8 @@ class ServerNode:
     def _build_standalone_port(self) -> None:
         # Even without the port, a primary serves the clients that other nodes relay.
         self.standalone: StandalonePort | None = None
-        if self.options.cluster_unsharded and self.core is not None and self.bus is not None:
-            self.standalone = StandalonePort(self.clients, self.core)
+        if self.core is not None and self.bus is not None:
+            self.standalone = (RoutingPort if self.server.is_sharded else RelayPort)(self.clients, self.core)
             self.bus.accept_relay = self.standalone.accept_tunnel
             self.core_host.on_serving_changed = self.standalone.primary_changed
 

@@ -32,6 +32,7 @@ class Buffers:
     def __init__(self) -> None:
         self.bus_link_bytes: Callable[[], int] = lambda: 0
         self.write_ack_bytes: Callable[[], int] = lambda: 0
+        self.routed_bytes: Callable[[], int] = lambda: 0
         self.slow_clients: dict[int, Callable[[], int]] = {}
         """By client ID. Only clients with unread output are listed, so that idle ones cost no time."""
         self.messages: Counter[tuple[int, int]] = Counter()

@@ -24,6 +24,8 @@ class ClientCounts:
             if session.origin is not origin:
                 origin = session.origin
                 is_sentinel, is_relayed = origin.is_sentinel, origin.is_relayed
+                if origin.stream is not None and origin.stream.is_loopback:
+                    continue
             self.connected += session.kind is not _REPLICA and not is_sentinel
             self.relayed += is_relayed
             self.blocked += session.waiting is not None

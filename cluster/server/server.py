@@ -537,7 +537,7 @@ class Server:
         clients = buffers.output_bytes() + self.tracking.size_bytes()
         queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
         queued += min(clients, allowance_bytes(self.options.maxmemory))
-        queued = with_slack(queued, self.options.maxmemory)
+        queued = with_slack(queued, self.options.maxmemory) + buffers.routed_bytes()
         return replication.surplus_bytes() + replication.sync_buffer_bytes + queued
 
     def bus_bytes(self) -> int:

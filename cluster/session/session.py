@@ -215,6 +215,7 @@ class Session:
         pre-execution checks. Call it after changing the client's authentication, type or a mode such as
         ASKING.
         """
+        stream = self.origin.stream
         self.fast_path_allowed = (
             self.authenticated
             and not self.asking
@@ -224,6 +225,8 @@ class Session:
             and not self.monitors
             and not self.has_deferred_pushes
             and not self.origin.is_sentinel
+            and self.origin.router is None
+            and (stream is None or not (stream.halt or stream.slots))
         )
 
     def detach(self) -> None:

@@ -2,7 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple, Protocol
+
+
+class Router(Protocol):
+    """Sends a client's requests to other nodes. `entry` is the engine's CommandEntry."""
+
+    def refusal(self, entry: Any, argv: list[bytes]) -> bytes | None:
+        """Returns the error reply for a request that cannot be routed."""
+
+    def forward(self, entry: Any, argv: list[bytes], queued: list[tuple[Any, list[bytes]]]) -> bool:
+        """Takes over a request and its reply. Returns False if this node is to run it."""
+
+
+@dataclass(eq=False, slots=True)
+class StreamState:
+    """An owner's state for the requests that an entry node routes to it for one client (engine/routed.py)."""
+
+    is_local: bool
+    """Whether the client and the entry node are both on this machine."""
+    is_loopback: bool
+    """Whether this node is the entry node too, and so has another session for the client."""
+    halt: bytes = b"TRYAGAIN The stream has not begun"
+    """The error for all requests, or nothing."""
+    slots: int = 0
+    token: bytes = b""
+    user: bytes = b""
 
 
 class ClientOrigin(NamedTuple):
@@ -12,7 +38,8 @@ class ClientOrigin(NamedTuple):
     `is_standalone` is True for a client of standalone-port or standalone-tls-port, which is not shown that
     there is a cluster. `is_relayed` is True if it connected to that port of another node. `by_replica_port`
     is True if it connected to standalone-replica-port, where it is served by this node in any role.
-    `is_sentinel` is True for a client of sentinel-port.
+    `is_sentinel` is True for a client of sentinel-port. In a sharded cluster, a client of standalone-port
+    has a `router` on the node that it connected to, and a `stream` on the nodes that run its requests.
     """
 
     by_tls: bool = False
@@ -22,6 +49,8 @@ class ClientOrigin(NamedTuple):
     is_relayed: bool = False
     by_replica_port: bool = False
     is_sentinel: bool = False
+    router: Router | None = None
+    stream: StreamState | None = None
 
 
 PLAIN_ORIGIN: Final = ClientOrigin()

@@ -79,6 +79,7 @@ STARLING_ONLY = frozenset(
         "standalone-replica-announce-tls-port",
         "standalone-replica-port",
         "standalone-replica-tls-port",
+        "standalone-split-transactions",
         "standalone-tls-port",
         "standalone-wait-ms",
         "syslog-socket",
@@ -658,8 +659,8 @@ class Directives:
     """Found or join a cluster of one shard, whose members vote. It needs `cluster-seeds`, and changes the
     default of `cluster-replicas` to 2."""
     standalone_port = Integer(0, 0, 65535, shared=False)
-    """A port on which an unsharded cluster looks like one standalone primary. The other nodes relay its
-    connections to the primary. 0 disables it. See docs/reference/unsharded.md."""
+    """A port on which a self-managing cluster looks like one standalone primary. 0 disables it. See
+    docs/one-address.md and docs/reference/unsharded.md."""
     standalone_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-port`, for TLS clients. It needs `tls-cluster yes`."""
     standalone_announce_port = Integer(0, 0, 65535, shared=False)
@@ -667,7 +668,10 @@ class Directives:
     standalone_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-tls-port`."""
     standalone_wait_ms = Integer(30000, 100, INT_MAX)
-    """Milliseconds that a new connection to `standalone-port` waits for a primary before it gets an error."""
+    """Milliseconds that a client of `standalone-port` waits for a primary before it gets an error."""
+    standalone_split_transactions = Boolean(default=False)
+    """On `standalone-port` of a sharded cluster, run a `MULTI` without `WATCH` as one transaction per slot,
+    instead of refusing it. It is then not atomic."""
     standalone_replica_port = Integer(0, 0, 65535, shared=False)
     """A port on which a replica of an unsharded cluster serves reads itself, as a standalone replica.
     `sentinel-port` lists replicas with it. 0 disables it."""

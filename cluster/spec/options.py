@@ -156,17 +156,23 @@ class ServerOptions(Directives):
         """Returns the TLS or plaintext client port, falling back to the other if that one is disabled."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
 
+    def has_standalone_port(self) -> bool:
+        return bool(self.standalone_port or self.standalone_tls_port)
+
     def standalone_conflict(self) -> str:
         """Returns why the standalone ports cannot work with the other directives, or "" if they can."""
-        if (self.standalone_port or self.standalone_tls_port) and not self.cluster_unsharded:
+        is_managed = self.cluster_unsharded or self.cluster_seeds or self.cluster_shards
+        if self.has_standalone_port() and not (self.cluster_enabled and is_managed):
             name = "standalone-port" if self.standalone_port else "standalone-tls-port"
-            return f"{name} needs cluster-unsharded yes, because it presents one shard as a single server"
+            return f"{name} needs a self-managing cluster, so set cluster-seeds or cluster-shards"
         if self.standalone_tls_port and not self.tls_cluster:
             return "standalone-tls-port needs tls-cluster yes, or clients would be relayed in plaintext"
         for name in ("sentinel", "sentinel-tls", "standalone-replica", "standalone-replica-tls"):
             is_open = getattr(self, f"{name}-port".replace("-", "_"))
-            if is_open and not (self.standalone_port or self.standalone_tls_port):
+            if is_open and not self.has_standalone_port():
                 return f"{name}-port needs standalone-port or standalone-tls-port, where clients can write"
+            if is_open and not self.cluster_unsharded:
+                return f"{name}-port needs cluster-unsharded yes, because it would cover only one shard"
         return ""
 
     def slot_metrics(self) -> tuple[str, ...]:

@@ -69,6 +69,9 @@ class Capability(IntFlag):
     PASSWORD_CHECK = 1 << 14
     """On an open bus, the node admits a new member only if that proves to know a password."""
 
+    ROUTED_CLIENTS = 1 << 15
+    """In a sharded cluster, the node serves the requests that others route to it from standalone-port."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

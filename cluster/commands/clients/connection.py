@@ -129,7 +129,7 @@ def greet(ctx: Context, args: tuple[bytes, ...], *, needs_login: bool) -> dict[b
         b"proto": session.protocol,
         b"id": session.id,
         b"mode": b"cluster" if ctx.shows_cluster() else b"standalone",
-        b"role": b"master" if ctx.server.replication.primary is None else b"replica",
+        b"role": b"master" if ctx.server.replication.primary is None or session.origin.router else b"replica",
         b"modules": [],
         **({b"availability_zone": zone.encode(errors="surrogateescape")} if zone else {}),
     }

@@ -64,7 +64,11 @@ class ClientFilter:
         for predicate in self.predicates.values():
             found = filter(predicate, found)
         skipped = ctx.session if self.skips_me else None
-        return [session for session in found if session is not skipped]
+        return [session for session in found if session is not skipped and not _is_duplicate(session)]
+
+
+def _is_duplicate(session: Session) -> bool:
+    return session.origin.stream is not None and session.origin.stream.is_loopback
 
 
 def parse_filter(ctx: Context, args: Sequence[bytes], *, kills: bool) -> ClientFilter:

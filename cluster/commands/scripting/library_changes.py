@@ -73,9 +73,12 @@ def libraries_changed(ctx: Context, before: Mapping[str, Library], reply: Reply)
     if core is None or server.sharing is None or ctx.session.kind is ClientKind.PRIMARY:
         return reply
     codes = _codes(server.scripting.libraries.by_name)
-    keys = {
-        key for key, _ in _codes(before).items() ^ codes.items() if shared_entry(core.shared.content, key)
-    }
+    keys = {key for key, _ in _codes(before).items() ^ codes.items()}
+    if ctx.session.origin.stream is None:
+        keys = {key for key in keys if shared_entry(core.shared.content, key)}
+    else:  # A routed client needs its libraries on all shards, also one that only this shard had before.
+        libraries = server.scripting.libraries.by_name.items()
+        keys.update(_codes({name: each for name, each in libraries if each is not before.get(name)}))
     if not keys or server.slot_state.import_stage.name:
         return reply
     server.sharing.keep_libraries(keys)

@@ -14,7 +14,7 @@ Nodes ask each other directly because an old node would not forward the informat
 The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), because old
-nodes would not forward that either. In an unsharded cluster it adds the standalone ports and the relay key.
+nodes would not forward that either. It adds any standalone ports, and the relay key.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class CapabilityExchange:
             self._queries[peer.node_id].number |= AFTER_START
 
     def update(self) -> None:
-        """Asks the founding members of an unsharded cluster for what the first layout does not contain."""
+        """Asks the founding members for their relay keys, which the first layout does not contain."""
         if self._env.settings.relay_key:
             for peer in self._members.others:
                 if peer.relay_key is None and peer.node_id not in self._queries:

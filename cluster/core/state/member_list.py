@@ -213,6 +213,11 @@ class Owners:
         """Returns the id of a slot's owner, or "" if the slot is unassigned."""
         return self._ids[slot]
 
+    def snapshot(self) -> list[str]:
+        """Returns id_of() for all slots. The list never changes, and is reused until an owner does."""
+        self._shared = True
+        return self._ids
+
     def among(self, slots: int) -> set[str]:
         """Returns the ids of the nodes that own any of these slots."""
         found: set[str] = set()

@@ -188,6 +188,8 @@ class ClientConnection:
 
     def _refusal(self, link: Link) -> bytes:
         server = self._clients.server
+        if self._origin.stream is not None:
+            return b""  # Its entry node applies maxclients, and engine/routed.py protected mode.
         if server.is_protected():
             if self._origin.is_relayed:
                 return RELAYED_PROTECTED_MODE_ERROR
@@ -197,11 +199,11 @@ class ClientConnection:
 
     def _update_limits(self) -> None:
         """Applies the limits for unauthenticated clients, or lifts them after a login."""
-        self._reader.authenticated = self.session.authenticated
+        self._reader.authenticated = self.session.authenticated or self._origin.stream is not None
         if self._waiting and not self.session.authenticated:
             return  # Its input may be a pipeline behind a valid AUTH, which a script has postponed.
         was_limited = self._is_limited
-        self._is_limited = self._origin.is_sentinel or not self.session.authenticated
+        self._is_limited = self._origin.is_sentinel or not (self.session.authenticated or self._origin.stream)
         if self._is_limited != was_limited and self._origin.is_relayed:
             cast("RelayedLink", self._link).report_login(is_logged_in=was_limited)
         if self._is_limited:
@@ -491,6 +493,13 @@ class ClientConnection:
             self._update_limits()
         if self.session.close_after_reply:
             self.close()
+
+    def after_routing(self) -> None:
+        """Ends a batch of requests that a RoutedClient has run in this connection's session."""
+        if not self._clients.is_in_batch:
+            self._clients.host.after_requests()
+        if self._is_limited or not self.session.authenticated:
+            self._update_limits()
 
     def _yield(self) -> None:
         """Pauses reading and postpones this client's remaining requests until other clients have been

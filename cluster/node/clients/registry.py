@@ -66,6 +66,8 @@ class Clients:
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, OpenConnection] = {}
+        self.stream_count = 0
+        """How many of them are streams of routed clients, which count only on their entry node."""
         self.memory = ClientMemory(host, self.log_throttled)
         self.unauthenticated = UnauthenticatedClients(host.options)
         host.world.expendable.extend(self.unauthenticated.groups)
@@ -102,6 +104,7 @@ class Clients:
         count, limit = len(self.connections), self.server.options.maxclients
         if count < limit:
             return True
+        count -= self.stream_count
         sentinel_count = self.unauthenticated.sentinel_count()
         if (sentinel_count if origin.is_sentinel else count - sentinel_count) < limit:
             return True
@@ -201,7 +204,7 @@ class Clients:
                     excess_bytes += connection.session.memory_bytes() - SESSION_BYTES
                 connection.check_output()
                 connection.note_progress()
-                if self.server.options.timeout:
+                if self.server.options.timeout and connection.session.origin.stream is None:
                     self._close_if_idle(connection.session)
             if count % CHECKED_AT_ONCE == 0:
                 yield True

@@ -104,7 +104,7 @@ class ClientAdmission:
         if not self.is_active:
             return
         for session in list(self._server.sessions.values()):
-            if session.user in names and not self._is_still_valid(session):
+            if session.user in names and session.origin.stream is None and not self._is_still_valid(session):
                 self._server.authenticate_as_default(session)
                 if session.kind is not Kind.NORMAL or session.monitors or isinstance(session.waiting, Waiter):
                     self._server.runner.close_client(session)

@@ -1,1 +1,1 @@
-"""standalone-port, on which an unsharded cluster looks like one standalone primary."""
+"""standalone-port, on which a cluster looks like one standalone primary."""

@@ -14,12 +14,14 @@ from typing import Final, NamedTuple
 
 from starling.cluster.node.standalone.tunnel import Accept, Tunnel
 from starling.cluster.node.world import Link, World
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.envelope import RELAY_LINK
 
 KEY_BYTES: Final = 32
 _NONCE_BYTES: Final = 16
 _PROOF_BYTES: Final = 32
 _TIMEOUT_MS: Final = 5000
+_SILENCE_MIN_MS: Final = 5000
 
 
 class Route(NamedTuple):
@@ -29,6 +31,11 @@ class Route(NamedTuple):
     bus_port: int
     key: bytes
     by_tls: bool
+
+
+def silence_ms(options: ServerOptions) -> int:
+    """Returns how long a tunnel's connection may make no progress."""
+    return max(options.cluster_node_timeout, _SILENCE_MIN_MS)
 
 
 def _proof(key: bytes, nonce: bytes) -> bytes:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import struct
 from collections import deque
 from collections.abc import Callable
-from typing import Final
+from typing import Final, Protocol
 
 from starling.cluster.node.world import Endpoint, Link, World
 from starling.cluster.server.host import SocketState
@@ -45,14 +45,31 @@ _HEADER_BYTES: Final = 9
 _pack, _unpack_from = struct.Struct(">IBI").pack, struct.Struct(">IBI").unpack_from
 
 Address = tuple[str, int]
-Accept = Callable[[bool], Endpoint | None]
-"""Returns the handler for a relayed client, given whether that uses TLS. None makes it try again later."""
+Accept = Callable[[bool, tuple[Address, ...]], Endpoint | None]
+"""Returns the handler for a relayed client, given whether that uses TLS, and the addresses of the client and
+the relay. None makes it try again later.
+"""
+
+
+class Carrier(Protocol):
+    """The part of `Link` that a tunnel needs of its connection."""
+
+    @property
+    def peer_address(self) -> Address: ...
+
+    def write(self, data: bytes | bytearray, /) -> None: ...
+
+    def abort(self) -> None: ...
+
+    def unsent_bytes(self) -> int: ...
+
+    def socket_state(self) -> SocketState: ...
 
 
 class Tunnel:
     """One end of a tunnel, after the handshake. `accept` is None on a relay."""
 
-    def __init__(self, world: World, link: Link, accept: Accept | None = None) -> None:
+    def __init__(self, world: World, link: Carrier, accept: Accept | None = None) -> None:
         self.world = world
         self.streams: dict[int, Stream] = {}
         self.is_closed = self.is_backed_up = False
@@ -147,11 +164,12 @@ class Tunnel:
         if self._accept is None or len(parts) < 5 or not (parts[1] + parts[3]).isdecimal():
             self.abort()
             return
-        endpoint = self._accept(parts[4] == "1")
+        peer = parts[0], int(parts[1])
+        endpoint = self._accept(parts[4] == "1", (peer, self.link.peer_address))
         if endpoint is None:
             self.signal(stream_id, ABORT)
             return
-        stream = Stream(self, stream_id, (parts[0], int(parts[1])), (parts[2], int(parts[3])), endpoint)
+        stream = Stream(self, stream_id, peer, (parts[2], int(parts[3])), endpoint)
         self.signal(stream_id, CREDIT, WINDOW_BYTES)
         stream.signalled(CREDIT, WINDOW_BYTES)
 

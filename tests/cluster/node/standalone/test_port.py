@@ -104,10 +104,10 @@ def test_members_learn_each_others_ports_and_their_changes(cluster):
 
 
 def test_the_port_needs_an_unsharded_cluster():
-    with pytest.raises(StartError, match="standalone-port needs cluster-unsharded yes"):
+    with pytest.raises(StartError, match="standalone-port needs a self-managing cluster"):
         SimCluster(1, 1, standalone_port="6379")
     refusal = SimCluster(1, 1).hosts[0].call("CONFIG", "SET", "standalone-port", "6379")
-    assert b"needs cluster-unsharded yes" in refusal
+    assert b"needs a self-managing cluster" in refusal
 
 
 def test_the_primary_sees_the_clients_own_address(cluster):

@@ -62,7 +62,7 @@ class Pair:
         self.world, self.random, self.served = World(), random.Random(1), []
         self.relay, self.primary = Tunnel(self.world, Wire()), Tunnel(self.world, Wire(), self._accept)
 
-    def _accept(self, _by_tls):
+    def _accept(self, _by_tls, _path):
         self.served.append(Handler())
         return self.served[-1]
 

@@ -1,0 +1,148 @@
+"""The engine's part in routing the clients of standalone-port across shards (docs/internals/routing.md).
+
+The entry node sends a client's requests to each slot's owner over a stream. If the owner cannot serve one, it
+marks the error as "not executed" and halts the stream. Otherwise a later write to the same key could overtake
+the one that the entry node is about to resend.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from starling.cluster.engine import checks
+from starling.cluster.engine.checks import PASS, Check, Request
+from starling.cluster.scripting.scripts import ScriptError
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import Session
+from starling.cluster.spec.client_origin import StreamState
+from starling.protocol.resp.types import NO_REPLY, ErrorReply, Reply
+
+CONTROL: Final = b"(route)"
+"""Begins a message of the entry node itself, which gets no reply. Clients cannot send one, because the entry
+node forwards only known commands. One of the following names comes next.
+"""
+RESUME: Final = b"resume"
+"""Ends a halt and any SLOTS. The arguments are the stream's token and those of session_fields()."""
+ASKING: Final = b"asking"
+MULTI: Final = b"multi"
+"""Unlike the command, it cannot be refused, which would run the transaction's commands one by one."""
+UNWATCH: Final = b"unwatch"
+SCRIPT: Final = b"script"
+"""Caches a script's source."""
+SLOTS: Final = b"slots"
+"""Allows requests only while this node serves exactly the slots in a hexadecimal bitmap."""
+
+SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))
+SCRIPT_LEFT_SLOT: Final = (
+    b"ERR On standalone-port of a sharded cluster, a script can only use the slot of its declared keys. "
+    b"Pass its keys as KEYS, and give them the same {hash tag}"
+)
+
+_TEMPORARY: Final = (
+    *(b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN ", b"MASTERDOWN ", b"LOADING "),
+    checks.READ_ONLY,
+)
+_BEHIND: Final = b"TRYAGAIN An earlier request was not executed"
+
+
+def session_fields(server: Server, session: Session) -> list[bytes]:
+    """Returns what an owner must know of a client. It gets no password, which may have been rotated since."""
+    name = session.user.encode(errors="surrogateescape")
+    user = server.users.get(name)
+    flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
+    return [name, flags, b"%d" % session.protocol, session.name, session.lib_name, session.lib_version]
+
+
+def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
+    """Applies a CONTROL message."""
+    kind = argv[1]
+    if kind == RESUME:
+        _resume(server, session, stream, argv[2:])
+    elif kind == UNWATCH:
+        server.watches.forget(session)
+    elif kind == SCRIPT:
+        server.runner.when_idle(partial(cache_script, server, argv[2]))
+    elif kind == SLOTS:
+        stream.slots = int(argv[2], 16)
+    elif kind == ASKING:
+        session.asking = True
+    elif kind == MULTI:
+        session.queue = []
+    session.refresh()
+    return NO_REPLY
+
+
+def cache_script(server: Server, text: bytes) -> None:
+    """Caches a script as EVAL does. The node that runs an invalid one reports the error."""
+    scripts = server.scripting.scripts
+    with suppress(ScriptError):
+        scripts.touch(scripts.load(text, evictable=True))
+        server.statistics.evicted_scripts += scripts.evict()
+
+
+def _resume(server: Server, session: Session, stream: StreamState, fields: list[bytes]) -> None:
+    stream.token, name, flags, protocol, session.name, session.lib_name, session.lib_version = fields[:7]
+    session.protocol, session.no_touch = int(protocol), b"T" in flags
+    session.logged_in = session.authenticated = True
+    stream.slots, user, is_login = 0, server.users.get(name), name != stream.user
+    if user is None or (is_login and user.needs_password and b"P" not in flags):
+        stream.halt = (
+            b"NOPERM This user is missing or needs a password on the key's node. Define it on all nodes, as "
+            b"ACL SETUSER does on standalone-port"
+        )
+    elif not stream.user and server.is_protected() and not stream.is_local:
+        stream.halt = b"DENIED The key's node is in protected mode. Set a password, or protected-mode no"
+    else:
+        stream.halt, stream.user = b"", name
+        server.authenticate(session, user)
+
+
+def mark_rejection(server: Server, session: Session, stream: StreamState, error: ErrorReply) -> ErrorReply:
+    """Returns the reply to a request that was not executed. If a retry can help, halts the stream, and
+    appends the node to try and the stream's token. A script can return MOVED too, but lacks the token.
+    """
+    if not (stream.halt or error.startswith(_TEMPORARY)):
+        return error
+    stream.halt = stream.halt or _BEHIND
+    session.refresh()
+    target = ""
+    if server.core is not None and error.startswith((b"MOVED ", b"ASK ")):
+        slot = int(error.split()[1])
+        target = server.core.migrating.get(slot) or server.core.owners.id_of(slot)
+    return ErrorReply(b" ".join((error, target.encode(), stream.token)))
+
+
+def _check_stream(server: Server, request: Request) -> Reply:
+    stream, core = request.session.origin.stream, server.core
+    assert stream is not None and core is not None
+    if stream.halt:
+        return ErrorReply(stream.halt)
+    if not stream.slots:
+        return PASS
+    if core.migrating or core.importing:
+        return ErrorReply(b"TRYAGAIN A slot is open for a key-by-key move. Let it end, or run `starling fix`")
+    if core.me.owned != stream.slots or core.slot_map.held_slots or not core.is_ok:
+        return ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
+    return PASS
+
+
+def _check_routable(_server: Server, request: Request) -> Reply:
+    router = request.session.origin.router
+    assert router is not None
+    return router.refusal(request.entry, request.argv)
+
+
+STREAM_CHECKS: Final[tuple[Check, ...]] = (_check_stream, *checks.CHECKS)
+
+ENTRY_CHECKS: Final[tuple[Check, ...]] = (
+    checks.check_protected,
+    checks.check_authenticated,
+    checks.check_shared_state,
+    checks.check_acl,
+    checks.check_subscriber_mode,
+    checks.check_busy_script,
+    _check_routable,
+)
+"""The entry node's role and data do not matter, or its LOADING would refuse another node's request."""

@@ -1,0 +1,173 @@
+"""standalone-port of an unsharded cluster: relays clients to the primary, until that changes.
+
+Only a node that serves as the primary accepts a tunnel, and it never relays what arrives in one. Nodes that
+disagree about the primary therefore cannot form a loop: their clients just wait.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from starling.cluster.core.core import Core
+from starling.cluster.node.clients.connections import ClientConnection
+from starling.cluster.node.clients.registry import Clients
+from starling.cluster.node.standalone.client import StandaloneClient
+from starling.cluster.node.standalone.handshake import RelayEnd, Route, silence_ms
+from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
+from starling.cluster.node.standalone.tunnel import PING, Address
+from starling.cluster.node.world import Endpoint
+from starling.cluster.spec.client_origin import ClientOrigin
+
+_PUT_OFF: Final = "it is in a failover or has no in-sync replica yet"
+_DISTRUSTED: Final = "it no longer trusts this node"
+_STANDALONE: Final = ClientOrigin(is_standalone=True)
+
+
+class RelayPort(StandalonePort):
+    """Serves the port's clients if this node is the primary, and relays them if another is."""
+
+    def __init__(self, clients: Clients, core: Core) -> None:
+        super().__init__(clients, core)
+        self._outgoing: RelayEnd | None = None
+        self._draining: list[RelayEnd] = []
+        """Earlier tunnels to the same primary, which stay open until their clients have left."""
+        self._next_attempt_ms = 0
+        self._failure = ""
+        """Why the primary has not accepted the last client that was offered to it."""
+
+    # Who the primary is
+
+    def _is_primary(self) -> bool:
+        """Whether this node can serve requests, so that none would get MOVED, CLUSTERDOWN or READONLY."""
+        core, server = self._core, self._server
+        is_owner = core.is_ok and core.owners[0] is core.me
+        return is_owner and server.replication.primary is None and not server.loading
+
+    def _admits(self) -> bool:
+        """Whether this node takes new clients. They wait while it hands over its role, and after an election
+        until it can acknowledge writes.
+        """
+        core, server = self._core, self._server
+        is_new = server.lacks_in_sync_replicas and core.agreed_in_sync is None
+        is_leaving = core.is_failing_over or server.is_paused_for("shutdown")
+        return self._is_primary() and core.shared.is_current and not (is_new or is_leaving)
+
+    def _route(self) -> Route | None:
+        """Returns the way to the primary, or None unless that is another node and seems alive."""
+        owner = self._core.owners[0]
+        if owner is None or owner is self._core.me or owner.seems_down():
+            return None
+        if not owner.relay_key:
+            return None
+        return Route(owner.host, owner.bus_port, owner.relay_key, self._options.tls_cluster)
+
+    def primary_changed(self) -> None:
+        """Disconnects the clients of a node that is no longer the primary. It must be called before their
+        blocked and postponed requests are retried, which would be answered with a redirect.
+        """
+        if not self._is_primary():
+            self._close_incoming()
+            for connection in self._clients:
+                origin = connection.session.origin
+                if origin.is_standalone and not origin.by_replica_port:
+                    connection.abort()
+        self._drop_outdated_tunnels()
+
+    def _drop_outdated_tunnels(self) -> None:
+        route = self._route()
+        if self._outgoing is not None and self._outgoing.route != route:
+            self._drain_outgoing()
+        for end in self._draining:
+            is_to_primary = route and (route.host, route.bus_port) == (end.route.host, end.route.bus_port)
+            if not (is_to_primary and end.tunnel and end.tunnel.streams):
+                end.abort()
+        self._draining = [end for end in self._draining if not end.is_closed]
+
+    def _drain_outgoing(self) -> None:
+        if self._outgoing is not None:
+            self._draining.append(self._outgoing)
+            self._outgoing, self._failure = None, ""
+
+    def _close_incoming(self) -> None:
+        for end in self._incoming:
+            end.abort()
+        self._incoming.clear()
+
+    def reauthenticate(self) -> None:
+        super().reauthenticate()
+        self._drain_outgoing()
+
+    def tick(self) -> None:
+        super().tick()
+        for outgoing in (self._outgoing, *self._draining):
+            if outgoing is not None and outgoing.tunnel is not None:
+                outgoing.tunnel.signal(0, PING)
+
+    # New connections
+
+    def accept_tunnel(self) -> Endpoint | None:
+        return super().accept_tunnel() if self._is_primary() else None
+
+    def _connection_for(self, by_tls: bool, _path: tuple[Address, ...]) -> Endpoint | None:
+        if not self._admits():
+            return None
+        return ClientConnection(self._clients, _STANDALONE._replace(by_tls=by_tls, is_relayed=True))
+
+    def _serve_here(self, client: StandaloneClient) -> None:
+        client.serve_here(ClientConnection(self._clients, _STANDALONE._replace(by_tls=client.by_tls)))
+
+    def accepted(self, client: StandaloneClient) -> None:
+        self._failure = ""
+        super().accepted(client)
+
+    def returned(self, client: StandaloneClient) -> None:
+        super().returned(client)
+        self._failure = self._failure or f"{_DISTRUSTED}, or {_PUT_OFF}"
+
+    # Waiting for a primary
+
+    def _dispatch(self) -> None:
+        super()._dispatch()
+        if self._unoffered and (end := self._connect()) is not None and end.tunnel is not None:
+            # Thousands of offers per retry would delay the failover that they wait for, so one probes first.
+            probes = int(len(self._unoffered) == len(self._waiting))
+            for client in list(islice(self._unoffered, probes if self._failure else None)):
+                del self._unoffered[client]
+                if client.by_tls and not end.route.by_tls:
+                    client.refuse(b"-ERR A TLS client cannot be relayed, because tls-cluster is off\r\n")
+                else:
+                    client.offer(end.tunnel)
+
+    def _connect(self) -> RelayEnd | None:
+        """Returns the connection to the primary, and opens it if necessary."""
+        self._drop_outdated_tunnels()
+        if self._outgoing is not None and self._outgoing.is_closed:
+            self._failure = self._outgoing.reason or f"{_DISTRUSTED}, or it does not act as the primary"
+            self._outgoing = None
+        if self._outgoing is None and self.world.now_ms() >= self._next_attempt_ms:
+            route = self._route()
+            if route is not None:
+                self._next_attempt_ms = self.world.now_ms() + RETRY_MS
+                self._outgoing = RelayEnd(self.world, route, silence_ms(self._options), self._dispatch)
+        return self._outgoing
+
+    def _why_unavailable(self) -> str:
+        core, route = self._core, self._route()
+        if route is not None:
+            reason = (
+                f"{route.host}:{route.bus_port} does not accept the relay: {self._failure or 'no answer'}"
+            )
+        elif self._server.loading:
+            reason = "this node is loading its data"
+        elif core.owners[0] is None:
+            reason = "this node has not joined a cluster"
+        elif self._is_primary() and not core.shared.is_current:
+            reason = f"this node may lack shared changes, and waits for {core.shared.waits_for}"
+        elif self._is_primary():
+            reason = f"this node is the primary, but {_PUT_OFF}"
+        elif core.owners[0] is core.me:
+            reason = "this node is not confirmed as the primary by a majority"
+        else:
+            reason = "the primary is unreachable and has not been replaced"
+        return reason

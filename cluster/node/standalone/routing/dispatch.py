@@ -1,0 +1,129 @@
+"""Decides where a request goes that has passed the entry node's checks."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.routed import session_fields
+from starling.cluster.node.standalone.routing import broadcast
+from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
+from starling.cluster.node.standalone.routing.pipeline import Pipeline
+from starling.cluster.node.standalone.routing.refusals import refusal
+from starling.cluster.node.standalone.routing.request import Options, Procedure, Request, compound
+from starling.cluster.node.standalone.routing.scripts import attach_script
+from starling.cluster.node.standalone.routing.splitting import run_split
+from starling.cluster.node.standalone.routing.transactions import Queue, Transactions
+from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
+from starling.protocol.resp.types import ErrorReply
+
+_ON_A_PRIMARY: Final = ("info", "role", "function|")
+_CHANGE_SESSION: Final = ("auth", "hello", "reset", "client|")
+_TIMEOUT_INDEX: Final = {"blmpop": 1, "bzmpop": 1, "blmovem": 5}
+_ISOLATED: Final = ErrorReply(
+    b"MASTERDOWN This node cannot reach a majority of the primaries, so its passwords may be outdated"
+)
+
+
+class Dispatcher:
+    """The `Router` of one client's session. It is called only while the client's pipeline is empty."""
+
+    def __init__(
+        self, tunnels: Tunnels, ordinary: dict[bytes, CommandEntry], session: Session, pipeline: Pipeline
+    ) -> None:
+        self._tunnels = tunnels
+        self._ordinary = ordinary
+        self._session = session
+        self._pipeline = pipeline
+        self._transactions = Transactions(tunnels, session, pipeline)
+        self._blocks = False
+
+    def refusal(self, entry: CommandEntry, argv: list[bytes]) -> ErrorReply | None:
+        is_login = entry.name == "auth" or (entry.name == "hello" and len(argv) > 4)
+        if is_login and not self._tunnels.core.voters.can_reach_majority():
+            return _ISOLATED
+        return refusal(entry, argv, is_in_transaction=self._session.queue is not None)
+
+    def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
+        session = self._session
+        procedure = self._procedure(entry, argv, queued)
+        request = self._single(entry, argv) if procedure is None else compound(procedure, argv)
+        if request is None:
+            return False
+        request.is_silent = session.skips or not session.replies_on
+        request.size_bytes = session.queued_bytes
+        self._pipeline.begin()
+        self._pipeline.add(request)
+        self._pipeline.is_draining = argv[0] not in self._ordinary or session.slot == NO_KEYS
+        return True
+
+    def after_request(self) -> None:
+        """Passes on to the other nodes what a request has changed in the session."""
+        self._transactions.release_watches()
+        if self._blocks:
+            self._blocks, self._session.waiting = False, self
+        if self._session.last_command.startswith(_CHANGE_SESSION) and self._session.authenticated:
+            for stream in self._pipeline.streams.values():
+                stream.resume(session_fields(self._tunnels.server, self._session))
+                stream.flush()
+
+    def _procedure(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> Procedure | None:
+        name, session, tunnels = entry.name, self._session, self._tunnels
+        if session.queue is not None:
+            runs = name == "exec" and not (session.queue_failed or session.watch_broken)
+            return self._transactions.execute(argv, queued) if runs else None
+        if name == "watch":
+            return self._transactions.watch(argv, session.slot)
+        if name in ("wait", "waitaof"):
+            self._blocks = True
+            return broadcast.wait(tunnels, self._pipeline, argv)
+        if name in ON_ALL_KEYS:
+            return ON_ALL_KEYS[name](tunnels, argv)
+        if name in broadcast.ON_ALL_NODES:
+            return broadcast.on_all_nodes(tunnels, argv, broadcast.ON_ALL_NODES[name])
+        if name in broadcast.ON_ALL_PRIMARIES:
+            return broadcast.on_all_primaries(tunnels, argv, broadcast.ON_ALL_PRIMARIES[name])
+        return None
+
+    def _single(self, entry: CommandEntry, argv: list[bytes]) -> Request | None:
+        """Returns None for a command that the entry node runs itself."""
+        session = self._session
+        if session.queue is not None or entry.name == "sunsubscribe":
+            return None
+        if not (entry.is_keyed or entry.name.startswith(_ON_A_PRIMARY)):
+            return None
+        if entry.is_keyed and entry.first_arg_index == 1 and entry.flags.isdisjoint(("blocking", "pubsub")):
+            self._ordinary[argv[0].lower()] = self._ordinary[argv[0].upper()] = entry
+        if session.slot == SEVERAL_SLOTS:
+            return compound(run_split(entry, argv), argv)
+        request = Request(argv, session.slot, entry.may_replicate)
+        if entry.runs_scripts:
+            attach_script(self._tunnels.server, request, entry, argv)
+        elif "blocking" in entry.flags and (index := _timeout_index(entry.name, argv)):
+            self._blocks, request.options = True, Options()
+            unit_ms, now_ms = 1 if entry.name.startswith("xread") else 1000, self._tunnels.world.now_ms()
+            request.options.before_resend = partial(self._shorten, argv, index, argv[index], unit_ms, now_ms)
+        return request
+
+    def _shorten(self, argv: list[bytes], index: int, timeout: bytes, unit_ms: int, since_ms: int) -> None:
+        """Replaces a timeout with what is left of it. The owner reports an invalid one."""
+        with suppress(ValueError, OverflowError):
+            total_ms = int(timeout) if unit_ms == 1 else round(float(timeout) * unit_ms)
+            if total_ms > 0 and timeout.replace(b".", b"").isdigit():
+                left_ms = max(1, since_ms + total_ms - self._tunnels.world.now_ms())
+                argv[index] = b"%d" % left_ms if unit_ms == 1 else b"%d.%03d" % divmod(left_ms, unit_ms)
+
+
+def _timeout_index(name: str, argv: list[bytes]) -> int:
+    """Returns the position of a blocking command's timeout, or 0 if it has none."""
+    if not name.startswith("xread"):
+        return _TIMEOUT_INDEX.get(name, len(argv) - 1)
+    index = 1
+    while index + 1 < len(argv) and (option := argv[index].lower()) != b"streams":
+        if option == b"block":
+            return index + 1
+        index += 3 if option == b"group" else 1
+    return 0

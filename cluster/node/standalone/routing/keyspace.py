@@ -1,0 +1,134 @@
+"""The commands that cover all keys. Each shard checks that it has the expected slots, so none is missed."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Generator
+from typing import Final
+
+from starling.cluster.commands.arguments import scan_cursor
+from starling.cluster.node.standalone.routing.request import (
+    Pieces,
+    Procedure,
+    Request,
+    decode,
+    first_error,
+    for_node,
+    is_error,
+    to_integer,
+    to_pieces,
+)
+from starling.cluster.node.standalone.routing.tunnels import NO_OWNER, Tunnels
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.gossip import slotset
+from starling.protocol.keyslot import SLOTS, key_slot
+
+_FINGERPRINTS: Final = 1 << 14
+
+
+def _shards(tunnels: Tunnels, slots: int) -> dict[str, int]:
+    """Returns all slots of each node that owns some of `slots`."""
+    core = tunnels.core
+    if core.slot_map.uncovered & slots:
+        return {NO_OWNER: slots}
+    return {node_id: core.peers[node_id].owned for node_id in sorted(core.owners.among(slots))}
+
+
+def _read_all(tunnels: Tunnels, argv: list[bytes]) -> Generator[list[Request], None, list[Pieces]]:
+    while True:
+        shards = _shards(tunnels, slotset.ALL_SLOTS)
+        parts = [for_node(node_id, argv, slots=slots) for node_id, slots in shards.items()]
+        # While a shard is down, the others must not run KEYS at every retry.
+        parts = [part for part, each in zip(parts, shards, strict=True) if not tunnels.is_up(each)] or parts
+        yield parts
+        if not any(part.was_refused for part in parts):
+            return [part.reply for part in parts]
+        yield []
+
+
+def _dbsize(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    replies = yield from _read_all(tunnels, argv)
+    return first_error(replies) or to_pieces(sum(map(to_integer, replies)))
+
+
+def _keys(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    replies = yield from _read_all(tunnels, argv)
+    if error := first_error(replies):
+        return error
+    count, pieces = 0, []
+    for reply in replies:
+        rest, start = iter(reply), b""
+        while b"\n" not in start:
+            start += next(rest)
+        header, _, start = start.partition(b"\n")
+        count += int(header[1:])
+        pieces += [start, *rest] if start else list(rest)
+    return [b"*%d\r\n" % count, *pieces]
+
+
+def _random_key(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    replies = yield from _read_all(tunnels, argv)
+    found = [reply for reply in replies if decode(reply) is not None]
+    return first_error(replies) or tunnels.server.random.choice(found or replies)
+
+
+def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    left = slotset.ALL_SLOTS
+    while True:
+        shards = _shards(tunnels, left)
+        # A shard that is known to be down must not leave the cluster half flushed.
+        shards = {each: slots for each, slots in shards.items() if not tunnels.is_up(each)} or shards
+        parts = [for_node(node_id, argv, slots=slots, writes=True) for node_id, slots in shards.items()]
+        yield parts
+        for part, slots in zip(parts, shards.values(), strict=True):
+            if not part.was_refused:
+                left = slotset.without(left, slots)
+                if is_error(part.reply) or not left:
+                    return part.reply
+        yield []
+
+
+def _scan(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    """Scans the slots in order. The cursor has a position, a fingerprint and a slot, from the high bits down.
+
+    A position is valid only in the process that returned it, so any other begins the slot again.
+    """
+    try:
+        rest, slot = divmod(scan_cursor(argv[1]), SLOTS)
+    except CommandError as error:
+        return to_pieces(error.reply)
+    while True:
+        ((node_id, slots),) = _shards(tunnels, 1 << slot).items()
+        fingerprint = _fingerprint(tunnels, node_id)
+        position = rest // _FINGERPRINTS if rest % _FINGERPRINTS == fingerprint else 0
+        part = for_node(node_id, [argv[0], b"%d" % (position * SLOTS + slot), *argv[2:]], slots=slots)
+        yield [part]
+        if not part.was_refused and fingerprint == _fingerprint(tunnels, node_id):
+            break
+        yield []
+    if is_error(part.reply):
+        return part.reply
+    cursor, keys = decode(part.reply)
+    position, next_slot = divmod(int(cursor), SLOTS)
+    end = next(last + 1 for _, last in slotset.to_ranges(slots) if last >= slot)
+    if cursor == b"0" or next_slot >= end:  # The node has skipped over slots of other shards.
+        position, next_slot, keys = 0, end % SLOTS, [key for key in keys if key_slot(key) < end]
+    rest = position * _FINGERPRINTS + fingerprint if position else 0
+    return to_pieces([b"%d" % (rest * SLOTS + next_slot), keys])
+
+
+def _fingerprint(tunnels: Tunnels, node_id: str) -> int:
+    """A node's incarnation grows when it restarts, and its config epoch when it gains a slot."""
+    peer = tunnels.core.peers.get(node_id)
+    text = f"{node_id} {peer.incarnation} {peer.config_epoch}" if peer is not None else ""
+    return zlib.crc32(text.encode()) % _FINGERPRINTS
+
+
+ON_ALL_KEYS: Final[dict[str, Callable[[Tunnels, list[bytes]], Procedure]]] = {
+    "dbsize": _dbsize,
+    "keys": _keys,
+    "randomkey": _random_key,
+    "flushall": _flush,
+    "flushdb": _flush,
+    "scan": _scan,
+}

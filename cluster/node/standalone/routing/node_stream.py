@@ -1,0 +1,189 @@
+"""One client's stream to one node: sends requests, and matches the replies to them."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from starling.cluster.engine import routed
+from starling.cluster.engine.routed import CONTROL
+from starling.cluster.node.standalone.routing.request import Options, Request, is_error
+from starling.cluster.node.standalone.tunnel import Stream
+from starling.cluster.node.world import Link
+from starling.protocol.resp.large_bulks import References
+from starling.protocol.resp.primitives import new_buffer
+from starling.protocol.resp.reply_scanner import ReplyScanner
+from starling.protocol.resp.writer import encode
+
+LOST: Final = (
+    b"MASTERDOWN The connection to the key's node was lost during the request. It may have been applied."
+)
+_SCRIPTS_MAX: Final = 100
+_BUFFER_BYTES: Final = 256
+
+
+class Replies:
+    """What the streams of one client report to its pipeline. `on_change` is called after each batch."""
+
+    def __init__(self, on_change: Callable[[], None]) -> None:
+        self.on_change = on_change
+        self.size_bytes = 0
+        """The total size of the replies that have not gone to the client."""
+        self.has_returned = False
+        """Whether a request waits to be resent."""
+        self.begun: Request | None = None
+        """The request of whose reply the client has been sent a part."""
+        self.is_truncated = False
+        """Whether the rest of that reply is lost."""
+
+    def add(self, request: Request, piece: bytes) -> None:
+        request.reply.append(piece)
+        request.reply_bytes += len(piece)
+        self.size_bytes += len(piece)
+
+    def discard(self, request: Request) -> None:
+        self.size_bytes -= request.reply_bytes
+        request.reply, request.reply_bytes = [], 0
+
+    def fail(self, request: Request, error: bytes) -> None:
+        self.discard(request)
+        self.add(request, b"-%b\r\n" % error)
+        request.is_sent, request.is_done = False, True
+
+    def give_back(self, request: Request, obstacle: bytes) -> None:
+        """Marks a request that certainly was not executed."""
+        self.discard(request)
+        request.obstacle, request.node_id = obstacle, ""
+        request.is_sent = request.is_asking = False
+        self.has_returned = True
+
+
+class NodeStream:
+    """The handler of the stream. The node marks the requests that it has not executed with `token`."""
+
+    link: Stream
+
+    def __init__(self, node_id: str, token: bytes, replies: Replies) -> None:
+        self.node_id = node_id
+        self.is_closed = self._is_accepted = False
+        self.needs_resume = True
+        self.has_written = self.has_unconfirmed_writes = False
+        """Whether any write was sent, and any since the last successful WAIT."""
+        self._token = token
+        self._replies = replies
+        self._sent: deque[Request] = deque()
+        self._scanner = ReplyScanner()
+        self.out: bytearray | None = None
+        self._references = References()
+        self.scripts: set[bytes] = set()
+
+    def resume(self, fields: list[bytes]) -> None:
+        self.needs_resume = False
+        self.add_command([CONTROL, routed.RESUME, self._token, *fields])
+
+    def add(self, request: Request) -> None:
+        """Queues a request for flush()."""
+        if request.is_asking:
+            self.add_command([CONTROL, routed.ASKING])
+        if request.options is not None:
+            self._add_options(request, request.options)
+        self.add_command(request.argv)
+        request.is_sent, request.node_id = True, self.node_id
+        self._sent.append(request)
+
+    def _add_options(self, request: Request, options: Options) -> None:
+        for name, text in options.scripts.items():
+            if name not in self.scripts:
+                if len(self.scripts) >= _SCRIPTS_MAX:
+                    self.scripts.clear()
+                self.scripts.add(name)
+                self.add_command([CONTROL, routed.SCRIPT, text])
+        if options.slots:
+            self.add_command([CONTROL, routed.SLOTS, b"%x" % options.slots])
+            self.needs_resume = True
+        if options.queued is not None:
+            request.queue_replies, request.queue_error = len(options.queued), b""
+            self.add_command([CONTROL, routed.MULTI])
+            for argv in options.queued:
+                self.add_command(argv)
+
+    def add_command(self, argv: list[bytes]) -> None:
+        if self.out is None:
+            self.out = new_buffer(_BUFFER_BYTES)
+        encode(argv, 2, self.out, self._references)  # type: ignore[arg-type]  # list is invariant
+
+    def flush(self) -> None:
+        out, self.out = self.out, None
+        if out is None:
+            return
+        if self._references.size_bytes:
+            for piece in self._references.take_pieces(out):
+                self.link.write(piece)
+        else:
+            self.link.write(out)
+
+    # Called by the tunnel
+
+    def connected(self, _link: Link) -> None:
+        self._is_accepted = True
+
+    def received(self, data: bytes) -> None:
+        at, size = 0, len(data)
+        while at < size:
+            request = self._sent[0]
+            end = self._scanner.scan(data, at)
+            if end < 0:
+                self._replies.add(request, data[at:] if at else data)
+                break
+            self._replies.add(request, data[at:end] if end - at < size else data)
+            self._end_reply(request)
+            at = end
+        self._replies.on_change()
+
+    def _end_reply(self, request: Request) -> None:
+        error = b""
+        if request is not self._replies.begun and is_error(request.reply):
+            error = b"".join(request.reply)[1:-2]
+        if request.queue_replies:
+            request.queue_replies -= 1
+            request.queue_error = request.queue_error or error
+            self._replies.discard(request)
+            return
+        self._sent.popleft()
+        request.is_sent, request.is_done = False, True
+        if error and error.endswith(self._token):
+            self._refused(
+                request, request.queue_error if request.queue_error.endswith(self._token) else error
+            )
+        elif request.queue_error:
+            self._replies.fail(request, b"EXECABORT Transaction discarded because of: " + request.queue_error)
+        elif request.writes:
+            self.has_written = self.has_unconfirmed_writes = True
+        if error and error.startswith(b"NOSCRIPT"):
+            self.scripts.clear()
+
+    def _refused(self, request: Request, error: bytes) -> None:
+        reason, target, _ = error.rsplit(b" ", 2)
+        self.needs_resume = True
+        if request.options is not None and request.options.node_id:
+            request.was_refused, request.obstacle = True, reason
+            self._replies.fail(request, reason)
+        else:
+            self._replies.give_back(request, reason)
+            request.is_done, request.node_id = False, target.decode()
+            request.is_asking = reason.startswith(b"ASK ")
+
+    def closed(self, _reason: str) -> None:
+        self.is_closed = True
+        while self._sent:
+            request = self._sent.popleft()
+            if not self._is_accepted:  # A stream sends nothing before that.
+                self._replies.give_back(
+                    request, b"MASTERDOWN The key's node does not accept this node's tunnel"
+                )
+            elif request is self._replies.begun:
+                self._replies.is_truncated = True
+            else:
+                self._replies.fail(request, LOST)
+        self._replies.on_change()

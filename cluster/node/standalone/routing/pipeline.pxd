@@ -1,0 +1,39 @@
+cimport cython
+
+from starling.cluster.node.standalone.routing.node_stream cimport NodeStream, Replies
+from starling.cluster.node.standalone.routing.request cimport Request
+from starling.protocol.resp.primitives cimport add_bytes, command_bytes, new_buffer
+
+cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
+
+
+@cython.final
+cdef class Pipeline:
+    cdef object _tunnels, _session, _link, _snapshot, _pending
+    cdef list _owner_ids, _unflushed
+    cdef long long _request_bytes, _paused_count
+    cdef public dict streams
+    cdef public tuple overdue
+    cdef public Replies replies
+    cdef public long long count, due_ms, longest_wait_ms
+    cdef public bint is_draining, has_lost_writes
+
+    cdef Py_ssize_t memory_bytes(self) except -1
+    cpdef begin(self)
+    cdef bint accepts(self) except -1
+    cpdef add(self, Request request)
+    @cython.locals(stream=NodeStream)
+    cdef flush(self)
+    @cython.locals(stream=NodeStream)
+    cdef _send(self, Request request)
+    @cython.locals(part=Request)
+    cdef _step(self, Request request)
+    @cython.locals(request=Request, out=bytearray)
+    cdef bytearray take_replies(self)
+    @cython.locals(taken=Py_ssize_t, piece=bytes)
+    cdef bint _take(self, Request request, bytearray out) except -1
+    @cython.locals(part=Request, is_ready=cython.bint)
+    cdef _advance(self, Request request)
+    cdef _resend(self, Request request)
+    @cython.locals(is_full=cython.bint)
+    cdef throttle(self, bint is_backed_up)

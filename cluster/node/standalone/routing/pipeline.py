@@ -1,0 +1,283 @@
+"""One client's outstanding requests: sends them to their nodes, and returns the replies in order.
+
+Requests for one slot keep their order by three rules. All outstanding requests were routed by the same slot
+map, so they share a stream. A node that refuses one also refuses the rest of that stream. And from then on,
+only the client's oldest request is resent, and no new one is accepted until none is left.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from starling.cluster.engine.routed import session_fields
+from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
+from starling.cluster.node.standalone.routing.request import Request
+from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
+from starling.cluster.node.world import Link
+from starling.cluster.session.session import Session
+from starling.protocol.resp.primitives import add_bytes, command_bytes, new_buffer
+
+REQUESTS_MAX: Final = 128
+"""This also limits the replies that the owners hold for a client that does not read."""
+_BUFFERED_BYTES_MAX: Final = 1 << 18
+"""The limit for a client's outstanding requests, for replies that are not due yet, and for one write."""
+_REQUEST_BYTES: Final = 400
+"""The memory of a request beyond its encoded size."""
+_IMMEDIATE_RETRIES: Final = 2
+_RETRY_MAX_MS: Final = 500
+_BRIEF_WAIT_MS: Final = 1000
+_LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
+"""The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
+
+
+def _nothing() -> None:
+    """Replaces the callback of a closed client."""
+
+
+class Pipeline:
+    """The client calls take_replies(), begin(), add() and flush(), in that order, whenever `on_change` is
+    called, input arrives or `due_ms` has come.
+    """
+
+    def __init__(self, tunnels: Tunnels, session: Session, link: Link, on_change: Callable[[], None]) -> None:
+        self._tunnels = tunnels
+        self._session = session
+        self._link = link
+        self._snapshot = tunnels.core.owners.snapshot
+        self._owner_ids: list[str] | None = None
+        self._pending: deque[Request] = deque()
+        self._unflushed: list[NodeStream] = []
+        self._request_bytes = self._paused_count = 0
+        self.streams: dict[str, NodeStream] = {}
+        self.replies = Replies(on_change)
+        self.count = self.due_ms = 0
+        self.is_draining = False
+        """Whether new requests must wait until the outstanding ones have ended."""
+        self.has_lost_writes = False
+        """Whether a stream was closed with writes that WAIT had not confirmed."""
+        self.longest_wait_ms = 0
+        self.overdue: tuple[bytes, ...] = ()
+        """The obstacles that have outlasted a request. The rest of its pipeline has waited just as long."""
+
+    def memory_bytes(self) -> int:
+        return self._request_bytes + self.replies.size_bytes + self._paused_count * WINDOW_BYTES
+
+    def close(self) -> None:
+        self.replies.on_change = _nothing
+        for stream in self.streams.values():
+            stream.link.abort()
+        self.streams.clear()
+        self._pending.clear()
+
+    # Sending
+
+    def begin(self) -> None:
+        owner_ids = self._snapshot()
+        if not self.count:
+            self._owner_ids = owner_ids
+            self.is_draining = self.replies.has_returned = False
+        elif owner_ids is not self._owner_ids:
+            self.is_draining = True
+
+    def accepts(self) -> bool:
+        is_full = self.count >= REQUESTS_MAX or self._request_bytes >= _BUFFERED_BYTES_MAX
+        return not (is_full or self.is_draining or self.replies.has_returned)
+
+    def add(self, request: Request) -> None:
+        self._pending.append(request)
+        self.count += 1
+        request.size_bytes += _REQUEST_BYTES + command_bytes(request.argv)
+        if request.procedure is None:
+            self._send(request)
+        else:
+            self._step(request)
+            request.size_bytes += _REQUEST_BYTES * len(request.parts or ())
+        self._request_bytes += request.size_bytes
+        if request.is_done or self.replies.has_returned:
+            self.due_ms = self._tunnels.world.now_ms()
+
+    def flush(self) -> None:
+        """Writes each node's new requests at once."""
+        while self._unflushed:
+            stream = self._unflushed.pop()
+            stream.flush()
+        if not self.count:
+            self._owner_ids = None  # Idle clients would keep many old slot maps in memory.
+
+    def _send(self, request: Request) -> None:
+        if request.options is not None and request.options.node_id:
+            node_id = request.options.node_id
+        elif request.node_id:
+            node_id = request.node_id
+        elif request.slot < 0:
+            node_id = self._tunnels.any_primary_id()
+        elif request.retries or self._owner_ids is None:
+            node_id = self._snapshot()[request.slot]
+        else:
+            node_id = self._owner_ids[request.slot]
+        stream = self.streams.get(node_id)
+        if stream is None or stream.is_closed:
+            stream = self._open(node_id, request)
+            if stream is None:
+                return
+        if stream.out is None:
+            self._unflushed.append(stream)
+        if stream.needs_resume:
+            stream.resume(session_fields(self._tunnels.server, self._session))
+        stream.add(request)
+
+    def _open(self, node_id: str, request: Request) -> NodeStream | None:
+        self.forget_closed_streams()
+        by_tls = self._session.origin.by_tls
+        tunnel = self._tunnels.to(node_id, by_tls=by_tls)
+        if isinstance(tunnel, bytes):
+            self.replies.give_back(request, tunnel)
+            if request.options is not None and request.options.node_id and not self._tunnels.is_up(node_id):
+                request.was_refused = True
+                self.replies.fail(request, tunnel)
+            return None
+        stream = self.streams[node_id] = NodeStream(node_id, self._tunnels.token, self.replies)
+        stream.link = tunnel.open(self._link, stream, by_tls=by_tls)
+        return stream
+
+    def forget_closed_streams(self) -> None:
+        for stream in list(self.streams.values()):
+            if stream.is_closed:
+                self.has_lost_writes |= stream.has_unconfirmed_writes
+                del self.streams[stream.node_id]
+
+    def _step(self, request: Request) -> None:
+        """Runs a procedure until it needs more replies."""
+        assert request.procedure is not None
+        for part in request.parts or ():
+            self.replies.size_bytes -= part.reply_bytes
+            if part.was_refused:
+                request.obstacle = part.obstacle
+        try:
+            request.parts = next(request.procedure)
+        except StopIteration as end:
+            request.parts, request.is_done = None, True
+            for piece in end.value:
+                self.replies.add(request, piece)
+            return
+        for part in request.parts:
+            self._send(part)
+
+    # The oldest request
+
+    def take_replies(self) -> bytearray | None:
+        """Returns the next output for the client, and resends the oldest request if necessary."""
+        out, self.due_ms, self.longest_wait_ms = None, 0, 0
+        while self.count:
+            request = self._pending[0]
+            if not (request.is_done or request.is_sent):
+                self._advance(request)
+            # Only a long reply is passed on before its end, because it can then no longer become an error.
+            if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
+                break
+            if out is None:
+                out = new_buffer(min(self.replies.size_bytes, _BUFFERED_BYTES_MAX))
+            if not self._take(request, out):
+                break
+            self._pending.popleft()
+            self.count -= 1
+            self._request_bytes -= request.size_bytes
+        return out
+
+    def _take(self, request: Request, out: bytearray) -> bool:
+        """Moves a reply to `out`, and returns whether that was all of it."""
+        taken = 0
+        for piece in request.reply:
+            if len(out) >= _BUFFERED_BYTES_MAX:
+                self.due_ms = self._tunnels.world.now_ms()
+                break
+            if not request.is_silent:
+                add_bytes(out, piece)
+            request.reply_bytes -= len(piece)
+            self.replies.size_bytes -= len(piece)
+            taken += 1
+        if request.is_done and not request.reply_bytes:
+            self.replies.begun = None
+            return True
+        if taken:
+            del request.reply[:taken]
+            self.replies.begun = request
+        return False
+
+    def _advance(self, request: Request) -> None:
+        if request.procedure is None:
+            self._resend(request)
+            return
+        while not request.is_done:
+            is_ready = bool(request.parts) or self._may_retry(request)
+            for part in request.parts or ():
+                self._resend(part)
+                is_ready = is_ready and part.is_done
+            if not is_ready:
+                return
+            self._step(request)
+
+    def _resend(self, request: Request) -> None:
+        while not (request.is_done or request.is_sent) and self._may_retry(request):
+            if request.options is not None and request.options.before_resend is not None:
+                request.options.before_resend()
+            self._send(request)
+
+    def _may_retry(self, request: Request) -> bool:
+        """Returns whether the next attempt is due. Otherwise schedules it, or ends the request."""
+        now_ms = self._tunnels.world.now_ms()
+        # BLPOP may have been blocked for hours since its last attempt.
+        blocks = request.options is not None and request.options.before_resend is not None
+        if blocks and now_ms - request.retried_ms > _BRIEF_WAIT_MS:
+            request.retries = 0
+        if not request.retries:
+            request.waiting_since_ms = request.retried_ms = now_ms
+        self.longest_wait_ms = max(self.longest_wait_ms, now_ms - request.waiting_since_ms)
+        if request.retries >= _IMMEDIATE_RETRIES:
+            if self._time_out(request, now_ms):
+                return False
+            waited_ms = request.retried_ms - request.waiting_since_ms
+            due_ms = request.retried_ms + min(1 + waited_ms // 4, _RETRY_MAX_MS)
+            if now_ms < due_ms:
+                self.due_ms = min(self.due_ms or due_ms, due_ms)
+                return False
+        request.retries += 1
+        request.retried_ms = now_ms
+        return True
+
+    def _time_out(self, request: Request, now_ms: int) -> bool:
+        is_lasting = request.obstacle.startswith(_LASTING)
+        limit_ms = _BRIEF_WAIT_MS if is_lasting else self._tunnels.server.options.standalone_wait_ms
+        if request.obstacle not in self.overdue:
+            if now_ms - request.waiting_since_ms < limit_ms:
+                return False
+            self.overdue += (request.obstacle,)
+        code, _, reason = request.obstacle.partition(b" ")
+        if code in (b"MOVED", b"ASK"):
+            reason = b"The nodes disagree about the slot's owner"
+        self._tunnels.timeouts += 1
+        error = b"MASTERDOWN No primary took the request within standalone-wait-ms: " + reason
+        self.replies.fail(request, request.obstacle if is_lasting else error)
+        return True
+
+    # Flow control
+
+    def throttle(self, is_backed_up: bool) -> None:
+        """Leaves replies on their nodes while the client does not read, or while an earlier one is late."""
+        is_full = self.replies.size_bytes > _BUFFERED_BYTES_MAX
+        if not (is_full or self._paused_count):
+            return
+        needed = set()
+        if self.count and not is_backed_up:
+            oldest = self._pending[0]
+            needed = {each.node_id for each in oldest.parts or (oldest,) if each.is_sent}
+        self._paused_count = 0
+        for stream in self.streams.values():
+            if is_full and stream.node_id not in needed:
+                stream.link.pause_reading()
+                self._paused_count += 1
+            else:
+                stream.link.resume_reading()

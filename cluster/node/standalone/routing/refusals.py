@@ -1,0 +1,54 @@
+"""The requests that one address cannot serve on a sharded cluster, mostly since they would cover one node."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.engine.command_table import CommandEntry, is_custom
+from starling.cluster.node.standalone.routing.splitting import SPLITTABLE, is_splittable
+from starling.cluster.session.session import SEVERAL_SLOTS
+from starling.protocol.resp.types import ErrorReply
+
+_OWN_PORT: Final = "it would cover only one node. Send it to each node's own port"
+_REFUSED: Final = {
+    **dict.fromkeys(("monitor", "sync", "psync", "replconf", "shutdown", "debug"), _OWN_PORT),
+    **dict.fromkeys(("client|pause", "client|unpause"), _OWN_PORT),
+    "client|unblock": "clients block on the key's node. Use CLIENT KILL, or that node's own port",
+    "ssubscribe": "shard channels move with their slot. Use SUBSCRIBE and PUBLISH, or a cluster client",
+}
+_IN_TRANSACTIONS: Final = frozenset(("ping", "echo", "time", "select", "unwatch", "publish", "info", "role"))
+"""The commands without keys that any primary can run."""
+_NOTIFICATIONS: Final = (b"__keyspace", b"__keyevent", b"__key*", b"__key?")
+_CROSS_SLOT: Final = ErrorReply(
+    b"CROSSSLOT Keys in request don't hash to the same slot. This cluster is sharded, so give them the same "
+    b"{hash tag}"
+)
+
+
+def _unavailable(what: str, reason: str) -> ErrorReply:
+    return ErrorReply(
+        f"ERR {what} is not available on standalone-port of a sharded cluster: {reason}".encode()
+    )
+
+
+def refusal(entry: CommandEntry, argv: list[bytes], *, is_in_transaction: bool) -> ErrorReply | None:
+    name = entry.name
+    if name in _REFUSED:
+        return _unavailable(_title(name), _REFUSED[name])
+    if entry.is_keyed and name != "sunsubscribe":
+        if entry.slot(argv) != SEVERAL_SLOTS or is_splittable(entry, argv):
+            return None
+        arity_error = ErrorReply(b"ERR wrong number of arguments for '%b' command" % name.encode())
+        return arity_error if name in SPLITTABLE else _CROSS_SLOT
+    if is_in_transaction and entry.is_queued and name not in _IN_TRANSACTIONS:
+        return _unavailable(f"{_title(name)} in MULTI", "a transaction runs on one shard. Send it separately")
+    if name == "client|tracking" and argv[2].lower() == b"on":
+        reason = "invalidations would cover one shard. Turn client-side caching off, or use a cluster client"
+        return _unavailable(_title(name), reason)
+    if name in ("subscribe", "psubscribe") and any(each.startswith(_NOTIFICATIONS) for each in argv[1:]):
+        return _unavailable("A subscription to keyspace notifications", _OWN_PORT)
+    return _unavailable(f"{_title(name)} without keys", _OWN_PORT) if is_custom(entry.spec) else None
+
+
+def _title(name: str) -> str:
+    return name.upper().replace("|", " ")

@@ -1,0 +1,58 @@
+"""Splits MGET, MSET, DEL, UNLINK, EXISTS and TOUCH by slot, and merges the replies.
+
+Splitting by shard would need fewer requests, but a slot migration cannot follow a write to several slots.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.node.standalone.routing.request import (
+    Pieces,
+    Procedure,
+    Request,
+    first_error,
+    to_array,
+    to_integer,
+)
+from starling.protocol.keyslot import key_slot
+from starling.protocol.resp.reply_scanner import split_array
+
+SPLITTABLE: Final = frozenset(("mget", "mset", "del", "unlink", "exists", "touch"))
+
+
+def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:
+    return entry.name in SPLITTABLE and (len(argv) - 1) % entry.key_step == 0
+
+
+def split(entry: CommandEntry, argv: list[bytes]) -> dict[int, list[bytes]]:
+    """Returns the command for each slot."""
+    commands: dict[int, list[bytes]] = {}
+    index = 1
+    while index < len(argv):
+        slot = key_slot(argv[index])
+        command = commands.get(slot)
+        if command is None:
+            command = commands[slot] = [argv[0]]
+        command += argv[index : index + entry.key_step]
+        index += entry.key_step
+    return commands
+
+
+def merge(entry: CommandEntry, argv: list[bytes], by_slot: dict[int, Pieces]) -> Pieces:
+    """Returns the command's reply, given those to the commands of split()."""
+    replies = list(by_slot.values())
+    error = first_error(replies)
+    if error is not None or len(replies) == 1 or entry.name == "mset":
+        return error or replies[0]
+    if entry.name != "mget":
+        return [b":%d\r\n" % sum(map(to_integer, replies))]
+    values = {slot: iter(split_array(reply)) for slot, reply in by_slot.items()}
+    return to_array([next(values[key_slot(key)]) for key in argv[1:]])
+
+
+def run_split(entry: CommandEntry, argv: list[bytes]) -> Procedure:
+    parts = [Request(command, slot, entry.writes) for slot, command in split(entry, argv).items()]
+    yield parts
+    return merge(entry, argv, {part.slot: part.reply for part in parts})

@@ -1,0 +1,126 @@
+"""WATCH and EXEC. The entry node queues a transaction and sends it whole, so that no part can run alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import reduce
+from typing import Final
+
+from starling.cluster.engine.command_table import CommandEntry, merge_slots
+from starling.cluster.engine.routed import CONTROL, UNWATCH
+from starling.cluster.node.standalone.routing.node_stream import NodeStream
+from starling.cluster.node.standalone.routing.pipeline import Pipeline
+from starling.cluster.node.standalone.routing.request import (
+    Options,
+    Pieces,
+    Procedure,
+    Request,
+    is_error,
+    to_array,
+    to_pieces,
+)
+from starling.cluster.node.standalone.routing.scripts import attach_script
+from starling.cluster.node.standalone.routing.splitting import merge, split
+from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
+from starling.protocol.resp.reply_scanner import split_array
+from starling.protocol.resp.types import NULL_ARRAY
+
+Queue = list[tuple[CommandEntry, list[bytes]]]
+
+_CROSS_SLOT: Final = (
+    b"-CROSSSLOT The keys of a transaction, including watched ones, must hash to the same slot. Give them "
+    b"the same {hash tag}, use a pipeline without MULTI, or see standalone-split-transactions\r\n"
+)
+_ELSEWHERE: Final = -1
+"""The database under which the entry node lists watched keys, so that none of its own writes touches them."""
+
+
+class Transactions:
+    """One client's watches are all in one slot, and are kept by the stream to that slot's node."""
+
+    def __init__(self, tunnels: Tunnels, session: Session, pipeline: Pipeline) -> None:
+        self._server, self._owners = tunnels.server, tunnels.core.owners
+        self._session = session
+        self._pipeline = pipeline
+        self._streams: dict[NodeStream | None, bool] = {}
+        """The streams with watches, and whether each needed ASKING. There are several after a slot move."""
+        self._slot = NO_KEYS
+
+    def watch(self, argv: list[bytes], slot: int) -> Procedure:
+        if merge_slots(self._slot, slot) == SEVERAL_SLOTS:
+            return [_CROSS_SLOT]
+        request = Request(argv, slot, writes=False)
+        yield [request]
+        if not is_error(request.reply):
+            self._slot = slot
+            self._streams[self._pipeline.streams.get(request.node_id)] = request.is_asking
+            for key in argv[1:]:
+                self._server.watches.watch(self._session, (_ELSEWHERE, key), exists=False)
+        return request.reply
+
+    def release_watches(self) -> None:
+        """Ends the watches on the owners once a command such as DISCARD has ended them here."""
+        if self._streams and not self._session.watched:
+            for stream in filter(None, self._streams):
+                stream.add_command([CONTROL, UNWATCH])
+                stream.flush()
+            self._streams, self._slot = {}, NO_KEYS
+
+    def execute(self, argv: list[bytes], queue: Queue) -> Procedure:
+        self._session.forget_transaction()
+        self._server.watches.forget(self._session)
+        slot = reduce(merge_slots, [entry.slot(command) for entry, command in queue], self._slot)
+        if slot == SEVERAL_SLOTS:
+            if self._streams or not self._server.options.standalone_split_transactions:
+                return [_CROSS_SLOT]
+            return (yield from self._execute_by_slot(argv, queue))
+        request = self._request(argv, slot, queue)
+        if not self._streams or self._pin_to_watches(request):
+            yield [request]
+            if not request.was_refused:
+                return request.reply
+        return to_pieces(NULL_ARRAY, self._session.protocol)
+
+    def _pin_to_watches(self, request: Request) -> bool:
+        """Returns False if a change of a watched key could have gone unnoticed."""
+        (stream, request.is_asking), *others = self._streams.items()
+        if stream is None or stream.is_closed or others:
+            return False
+        assert request.options is not None
+        request.options.node_id = stream.node_id
+        return request.is_asking or self._owners.id_of(self._slot) == stream.node_id
+
+    def _request(self, argv: list[bytes], slot: int, queue: Queue) -> Request:
+        request = Request(argv, slot, any(entry.may_replicate for entry, _ in queue))
+        request.options = Options(queued=[command for _, command in queue])
+        for entry, command in queue:
+            if entry.runs_scripts:
+                attach_script(self._server, request, entry, command)
+        return request
+
+    def _execute_by_slot(self, argv: list[bytes], queue: Queue) -> Procedure:
+        """Runs one transaction per slot. If one fails as a whole, each of its commands gets that error."""
+        queues: dict[int, Queue] = {}
+        slots_of = []
+        for entry, command in queue:
+            slot = entry.slot(command)
+            parts = split(entry, command) if slot == SEVERAL_SLOTS else {slot: command}
+            slots_of.append(list(parts))
+            for slot, part in parts.items():
+                queues.setdefault(slot, []).append((entry, part))
+        requests = {slot: self._request(argv, slot, each) for slot, each in queues.items()}
+        yield [request for slot, request in requests.items() if slot != NO_KEYS]
+        if NO_KEYS in requests:  # PUBLISH must not overtake the writes that it announces.
+            yield [requests[NO_KEYS]]
+        replies = {slot: _elements(request.reply, len(queues[slot])) for slot, request in requests.items()}
+        return to_array(
+            [
+                merge(entry, command, {slot: next(replies[slot]) for slot in slots})
+                for (entry, command), slots in zip(queue, slots_of, strict=True)
+            ]
+        )
+
+
+def _elements(reply: Pieces, count: int) -> Iterator[Pieces]:
+    return iter([reply] * count if is_error(reply) else split_array(reply))

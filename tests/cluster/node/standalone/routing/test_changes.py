@@ -1,0 +1,148 @@
+"""Tests for routed clients while slots move and nodes fail."""
+
+import os
+
+import pytest
+
+from starling.cluster.node.standalone.routing.node_stream import LOST
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.keyslot import key_slot
+from tests.cluster.node.simulated import config_set, restart
+from tests.cluster.node.standalone.routing.cluster import Routed, ask, scan
+
+pytestmark = pytest.mark.slow
+
+SEEDS = range(1, 1 + int(os.environ.get("STARLING_ROUTING_RUNS", "1")))
+
+
+def replica_of(cluster, primary):
+    return next(host for host in cluster.hosts if host.core.me.primary_id == primary.node_id)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_scaling_is_invisible(seed):
+    cluster = Routed(5, seed=seed)
+    clients = [cluster.plain(host) for host in cluster.hosts]
+    keys = [b"k%d" % n for n in range(8)]
+    blocked = [cluster.plain().send("BLPOP", b"{%b}list" % key, 0) for key in keys]
+    count = 0
+    for shards in (5, 3):
+        cluster.scale(shards, 0)
+        while len(cluster.layout()) != shards or not cluster.is_stable():
+            client = clients[count // 3 % 5]
+            for _ in range(2):
+                client.send_all(*(("INCR", key) for key in keys))
+                cluster.run(10)
+            for key in keys:
+                client.send_all(["MULTI"], ["INCR", key], ["EXEC"])
+            assert [client.reply() for _ in range(16)] == [count + 1] * 8 + [count + 2] * 8
+            count += 3
+            assert [client.reply() for _ in range(24)] == [b"OK", b"QUEUED", [count]] * 8
+            assert [client.call("MGET", *keys), client.call("DBSIZE")] == [[b"%d" % count] * 8, 8]
+            assert sorted(scan(client)) == keys
+    for key, each in zip(keys, blocked, strict=True):
+        clients[0].call("RPUSH", b"{%b}list" % key, key)
+        assert each.reply()[1] == key
+
+
+def test_a_crash_fails_only_what_was_under_way():
+    cluster = Routed(6, replicas=1, cluster_write_acks="0")
+    victim, (_, lost, other) = cluster.shards[1], cluster.shard_keys()
+    client, watcher, subscriber = cluster.plain(), cluster.plain(), cluster.plain()
+    subscriber.call("SUBSCRIBE", "c")
+    tagged = {b"{%b}%d" % (lost.encode(), n) for n in range(60)}
+    client.call("MSET", *(arg for key in sorted(tagged) for arg in (key, 1)))
+    cursor, seen = client.call("SCAN", key_slot(lost.encode()))
+    assert ask(watcher, f"INCR {lost}", f"WATCH {lost}") == [1, b"OK"]
+    victim.world.pause()
+    client.send_all(("INCR", lost), ("INCR", other))
+    cluster.run(20)
+    victim.crash()
+    assert [client.reply(), client.reply()] == [LOST, 1]
+    assert ask(client, f"INCR {lost}", f"INCR {other}", f"INCR {lost}", "PUBLISH c m") == [2, 2, 3, 1]
+    assert ask(watcher, "MULTI", f"INCR {lost}", "EXEC", "WAIT 0 0")[2:] == [None, 0]
+    assert tagged <= {*seen, *scan(client, cursor=cursor)}
+    assert subscriber.reply() == [b"message", b"c", b"m"]
+
+
+def test_a_planned_failover_keeps_clients_and_their_timeouts():
+    cluster = Routed(6, replicas=1)
+    old, key, client = cluster.shards[0], cluster.shard_keys()[0], cluster.plain()
+    blocked, began_ms = cluster.plain().send("BLPOP", f"{{{key}}}list", 2), old.world.now_ms()
+    cluster.run(1000)
+    assert replica_of(cluster, old).call("CLUSTER", "FAILOVER") == b"OK"
+    assert [client.call("INCR", key) for _ in range(100)] == list(range(1, 101))
+    assert (blocked.reply(), blocked.is_closed, old.core.me.is_replica) == (None, False, True)
+    assert 2000 <= old.world.now_ms() - began_ms < 2300
+
+
+def test_requests_follow_a_key_by_key_move():
+    cluster = Routed()
+    (_, source, target), old, client = cluster.shards, cluster.shard_keys()[1], cluster.plain()
+    slot, new = str(key_slot(old.encode())), f"{{{old}}}new"
+    assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
+    client.call("SET", old, 10)
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
+    assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
+    assert ask(client, *[f"INCR {new}", f"INCR {old}"] * 2) == [1, 11, 2, 12]
+    assert ask(client, f"WATCH {new}", "MULTI", f"INCR {new}", "EXEC")[-1] == [3]
+    client.send_all(("MGET", old, new), ("INCR", old))
+    cluster.run(100)
+    assert source.call("MIGRATE", target.host, "7000", old, "0", "1000") == b"OK"
+    assert [client.reply(), client.reply()] == [[b"12", b"3"], 13]
+
+
+def test_requests_for_a_dead_shard_time_out_together_and_change_nothing():
+    cluster = Routed(standalone_wait_ms="2500", cluster_require_full_coverage="no", timeout="1")
+    entry, (own, dead, _) = cluster.shards[0], cluster.shard_keys()
+    cluster.shards[1].crash()
+    client, began_ms = cluster.plain(), entry.world.now_ms()
+    *errors, count = ask(client, *[f"INCR {dead}"] * 5, f"INCR {own}")
+    assert entry.world.now_ms() - began_ms < 3200
+    errors += ask(client, "FLUSHALL", "DBSIZE")
+    assert all(each.startswith(b"MASTERDOWN No primary") and b"unreachable" in each for each in errors)
+    assert (count, client.call("GET", own), client.info()["relay_wait_timeouts"]) == (1, b"1", "7")
+
+
+def test_an_isolated_node_accepts_no_login_and_drops_subscribers():
+    cluster = Routed(standalone_wait_ms="200")
+    client, subscriber = cluster.plain(), cluster.plain()
+    subscriber.call("SUBSCRIBE", "c")
+    cluster.isolate(cluster.shards[0])
+    cluster.until(lambda: subscriber.is_closed, 10_000)
+    assert b"majority" in client.call("AUTH", "default", "x")
+    assert b"majority" in cluster.plain().call("PING")
+
+
+def test_an_owner_needs_no_port_but_keeps_its_protection():
+    cluster = Routed()
+    owner, key = cluster.shards[1], cluster.shard_keys()[1]
+    restart(owner, standalone_port="0")
+    assert not owner.core.settings.relay_key
+    assert cluster.plain().call("INCR", key) == 1
+    admin = cluster.client(owner.host)
+    admin.call("CONFIG", "SET", "protected-mode", "yes")
+    assert cluster.plain().call("INCR", key).startswith(b"DENIED")
+    admin.call("CONFIG", "SET", "requirepass", "local")
+    assert cluster.plain().call("INCR", key).startswith(b"NOPERM")
+    assert admin.call("GET", key) == b"1"
+
+
+def test_a_member_of_an_earlier_release_is_named():
+    cluster = Routed()
+    (entry, old, _), keys = cluster.shards, cluster.shard_keys()
+    entry.core.peers[old.node_id].capabilities &= ~Capability.ROUTED_CLIENTS
+    count, *errors, value = ask(
+        cluster.plain(), f"INCR {keys[2]}", f"GET {keys[1]}", "FLUSHALL", f"GET {keys[2]}"
+    )
+    assert all(each.startswith(b"ERR %b:7000 runs a release" % old.host.encode()) for each in errors)
+    assert (count, value) == (1, b"1")
+
+
+def test_maxclients_counts_a_client_only_on_its_entry_node():
+    cluster = Routed()
+    config_set(cluster.hosts, "maxclients", "3")
+    for host in cluster.hosts * 2:
+        assert cluster.plain(host).call("MGET", *cluster.shard_keys()) == [None] * 3
+    clients = [cluster.plain(), cluster.plain()]
+    assert clients[1].reply() == b"ERR max number of clients reached"
