@@ -25,7 +25,7 @@ from starling.tools.up import appendonly
 from starling.tools.up.adoption import adopt, write_first_config
 from starling.tools.up.fork_server import Process
 from starling.tools.up.layout import LAYOUT_FILE, Layout, read_layout, relative_to_nodes, write_layout
-from starling.tools.up.managed import UNMANAGED, start_managing
+from starling.tools.up.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
 from starling.tools.up.members import Members, find_members
 from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.options import is_loopback_only, shape_directives, shape_in
@@ -212,12 +212,15 @@ class LocalCluster:
         deferred = {name: value for name, value in self.layout.options.items() if name in UNMANAGED}
         if self.layout.is_unsharded:
             deferred = {}  # Only its own nodes can found it.
+        interim = {name: UNMANAGED[name] for name in deferred}
+        if deferred and self.plain_ports(self.node_dirs[0]).standalone:
+            interim |= CLOSED_PORTS
         try:
             for node_dir in self.node_dirs:
                 # CONFIG REWRITE needs an existing file. The secret goes there, because every user of this
                 # machine can see a process's arguments.
                 node_dir.add_config(*([f"cluster-secret {self.secret}"] if self.secret else []))
-                self.start(node_dir, {name: UNMANAGED[name] for name in deferred})
+                self.start(node_dir, interim)
             for node_dir in self.node_dirs:
                 self.wait_until_serving(node_dir)
             if self.layout.is_unsharded:
@@ -226,6 +229,8 @@ class LocalCluster:
                 assignments = assign_roles(list(self.clients), self.layout.replicas)
                 form(assignments, self.clients, timeout_s=timeout_s, report=self._report)
                 start_managing(self.clients.values(), deferred, timeout_s, self._report)
+                for node_dir in self.node_dirs:
+                    open_plain_ports(self.client(node_dir), self.plain_ports(node_dir), tls=self.layout.tls)
             self._save_settings(self.node_dirs)
         except BaseException:
             with signals_deferred():

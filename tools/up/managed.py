@@ -9,11 +9,14 @@ from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import Client, show
 from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.admin.members.form import cluster_info
+from starling.tools.up.unsharded import PlainPorts
 
 UNMANAGED = {"cluster-shards": "0", "cluster-seeds": ""}
 """The directives with which nodes are started until they have their roles. They would otherwise
 find each other and assign roles at the same time.
 """
+CLOSED_PORTS = {"standalone-port": "0", "standalone-tls-port": "0"}
+"""These go with UNMANAGED, because only a self-managing cluster can have the ports."""
 
 
 def autopilot_status(client: Client) -> AutopilotStatus | None:
@@ -43,3 +46,9 @@ def start_managing(
         return ""
 
     wait_until("a coordinator", missing, timeout_s, report)
+
+
+def open_plain_ports(client: Client, ports: PlainPorts, *, tls: bool) -> None:
+    """Sets the directives that CLOSED_PORTS has replaced."""
+    for name, port in ports.directives(tls=tls).items():
+        client.call("CONFIG", "SET", name, port)

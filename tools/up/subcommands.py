@@ -42,7 +42,14 @@ from starling.tools.up.processes import stop
 from starling.tools.up.resize import Resize, is_resize_wanted
 from starling.tools.up.resize_state import delete_resize_state, read_resize_state
 from starling.tools.up.signals import interrupted_once
-from starling.tools.up.unsharded import REPLICAS_MIN, first_options, is_unsharded, require_consistent
+from starling.tools.up.unsharded import (
+    REPLICAS_MIN,
+    choose_ports,
+    first_options,
+    is_unsharded,
+    port_names,
+    require_consistent,
+)
 
 app = typer.Typer()
 
@@ -72,6 +79,17 @@ Unsharded = Annotated[
         "start at 6379 and its Sentinel ports at 26379, or at --option standalone-port and sentinel-port.",
     ),
 ]
+OneAddress = Annotated[
+    bool,
+    typer.Option(
+        "--one-address",
+        help="Let clients without cluster support reach all shards, on ports from 6379 or --option "
+        "standalone-port. A new cluster becomes self-managing.",
+    ),
+]
+Secret = Annotated[
+    bool, typer.Option("--secret", help="Protect the cluster bus with a new random cluster-secret.")
+]
 
 
 @app.command()
@@ -83,6 +101,7 @@ def up(
         int | None, typer.Option(min=0, help=f"Number of replicas per primary. Defaults to {_REPLICAS}.")
     ] = None,
     unsharded: Unsharded = False,
+    one_address: OneAddress = False,
     port: Annotated[
         int | None,
         typer.Option(
@@ -96,9 +115,7 @@ def up(
         bool, typer.Option("--detach", help="Leave the cluster running in the background.")
     ] = False,
     tls: Tls = False,
-    secret: Annotated[
-        bool, typer.Option("--secret", help="Protect the cluster bus with a new random cluster-secret.")
-    ] = False,
+    secret: Secret = False,
     option: Annotated[
         list[str] | None,
         typer.Option(
@@ -119,6 +136,7 @@ def up(
         lock.enter_context(starting(folder))
         given = parse_options(option or [], folder)
         layout, size = _wanted(folder, given, Size(primaries, replicas), port, tls=tls, unsharded=unsharded)
+        given = _with_one_address(given, layout, folder, is_wanted=one_address)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)
         explicit = _with_whole_shape(explicit, layout)
         kept = {name: value for name, value in layout.options.items() if not is_set(name, explicit)}
@@ -186,6 +204,27 @@ def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Siz
             raise AdminError(f"--{name} {flag} contradicts {directive}={after}; give only one of them")
         numbers.append(after if flag is None and after != before else flag)
     return Size(*numbers)
+
+
+def _with_one_address(
+    given: dict[str, str], layout: Layout, folder: Path, *, is_wanted: bool
+) -> dict[str, str]:
+    """Adds what a sharded cluster lacks for its standalone port. Raises AdminError for a contradiction."""
+    name, options = port_names(tls=layout.tls)[0], {**layout.options, **given}
+    has_port = options.get(name, "0") != "0"
+    if not (is_wanted or has_port):
+        return given
+    if not has_port:
+        if name in given:
+            raise AdminError(f"{name}=0 contradicts --one-address")
+        given = given | choose_ports(layout.ports, [name], given, say)
+    if shape_in(options)[0]:
+        return given
+    if read_layout(folder) or "cluster-shards" in given:
+        raise AdminError(
+            f"{name} needs a self-managing cluster: use --option cluster-shards={layout.primaries}"
+        )
+    return shape_directives(layout.primaries, layout.replicas) | given
 
 
 def _with_whole_shape(given: dict[str, str], layout: Layout) -> dict[str, str]:
@@ -336,7 +375,9 @@ def _layout(
 
 def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
     unsharded = cluster.layout.is_unsharded
-    table = Table("node", "role", *(("standalone", "sentinel") if unsharded else ("slots",)), "id", "pid")
+    has_port = any(cluster.plain_ports(node_dir).standalone for node_dir in cluster.node_dirs)
+    columns = ["standalone", "sentinel"] if unsharded else ["slots", *["standalone"] * has_port]
+    table = Table("node", "role", *columns, "id", "pid")
     status = autopilot_status(cluster.entry)
     spares = {one.id for one in status.members if one.role == "spare"} if status else set()
     for node_dir in sorted(cluster.node_dirs, key=lambda each: each.port):
@@ -348,6 +389,8 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
         if unsharded:
             role = "replica" if primary else role
             serves = [str(port or "") for port in cluster.plain_ports(node_dir)[:2]]
+        elif has_port:
+            serves.append(str(cluster.plain_ports(node_dir).standalone or ""))
         table.add_row(f"{HOST}:{node_dir.port}", role, *serves, me.id[:8], str(node_dir.pid()))
     out.print(table)
     for node_dir in cluster.members.removed:
@@ -387,11 +430,13 @@ def _show_plain_addresses(cluster: LocalCluster, port: int) -> None:
         query = {"ssl_ca_certs": files.ca_file, "ssl_certfile": files.certificate, "ssl_keyfile": files.key}
         url += f"?{urlencode(query, safe='/')}"
     say(f"URL:          {'rediss' if files else 'redis'}://{url}")
-    say("              (for any Redis client; every node's standalone port leads to the primary)")
+    unsharded = cluster.layout.is_unsharded
+    target = "the primary" if unsharded else "all shards"
+    say(f"              (for any Redis client; every node's standalone port leads to {target})")
     if ports := [one for node_dir in cluster.node_dirs if (one := cluster.plain_ports(node_dir).sentinel)]:
         name = config(cluster.entry, "sentinel-master-name")
         say(f"Sentinels:    {' '.join(f'{HOST}:{one}' for one in ports)}, master name {name}")
-    if not cluster.has_password and config(cluster.entry, "protected-mode") == "yes":
+    if unsharded and not cluster.has_password and config(cluster.entry, "protected-mode") == "yes":
         say(
             "[WARNING] protected mode refuses the clients that a replica relays: "
             "set a password with --option requirepass=PASSWORD"

@@ -1,4 +1,4 @@
-"""The directives of a local unsharded cluster, and its ports for clients without cluster support.
+"""The directives of a local unsharded cluster, and any cluster's ports for plain clients.
 
 In a cluster's options, a directive such as standalone-port has the first node's port. The other nodes follow
 at the same distances as their cluster ports.
@@ -48,14 +48,14 @@ def require_consistent(given: Mapping[str, str], *, unsharded: bool, tls: bool) 
     if "cluster-unsharded" in given and is_unsharded(given) != unsharded:
         raise AdminError(f"cluster-unsharded={given['cluster-unsharded']} contradicts an unsharded cluster")
     for name in filter(given.__contains__, PORT_DIRECTIVES):
-        if not unsharded:
+        if not unsharded and name not in ("standalone-port", "standalone-tls-port"):
             raise AdminError(f"{name} needs a cluster that was created with --unsharded")
         if name not in port_names(tls=tls):
             instead = port_names(tls=tls)[port_names(tls=not tls).index(name)]
             raise AdminError(
                 f"{name} does not fit a cluster {'with' if tls else 'without'} --tls: use {instead}"
             )
-        least = int(name == port_names(tls=tls)[0])
+        least = int(unsharded and name == port_names(tls=tls)[0])
         if not re.fullmatch(r"[0-9]{1,5}", given[name]) or not least <= int(given[name]) <= LAST + BUS_OFFSET:
             raise AdminError(f"{name} must be a port number, not '{given[name]}'")
     if unsharded and given.get("cluster-shards", "0") != "0":
@@ -68,18 +68,26 @@ def first_options(
     addresses: Sequence[Address], given: Mapping[str, str], report: Callable[[str], None], *, tls: bool
 ) -> dict[str, str]:
     """Returns the options with which these nodes found a cluster, with free ports where none are `given`."""
-    found = {
+    return {
         "cluster-unsharded": "yes",
         "cluster-seeds": " ".join(map(show, addresses)),
         "cluster-replicas": str(len(addresses) - 1),
         "cluster-settle-ms": str(_SETTLE_MS),
+        **choose_ports([port for _, port in addresses], port_names(tls=tls), given, report),
     }
-    taken = {port + offset for _, port in addresses for offset in (0, BUS_OFFSET)}
-    for name, usual in zip(port_names(tls=tls), _FIRST_PORTS, strict=False):
+
+
+def choose_ports(
+    node_ports: Sequence[int], names: Sequence[str], given: Mapping[str, str], report: Callable[[str], None]
+) -> dict[str, str]:
+    """Returns free ports for the standalone and Sentinel directives in `names` that are not `given`."""
+    found = {}
+    taken = {port + offset for port in node_ports for offset in (0, BUS_OFFSET)}
+    for name, usual in zip(names, _FIRST_PORTS, strict=False):
         if name not in given:
-            found[name] = str(_first_unused(name, usual, len(addresses), taken, report))
+            found[name] = str(_first_unused(name, usual, len(node_ports), taken, report))
         first = int(found.get(name) or given[name])
-        taken.update(range(first, first + len(addresses)))
+        taken.update(range(first, first + len(node_ports)))
     return found
 
 
