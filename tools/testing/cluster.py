@@ -25,7 +25,7 @@ from starling.tools.testing.options import Options
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.workspace import Workspace
 from starling.tools.up.local import HOST
-from starling.tools.up.managed import UNMANAGED, start_managing
+from starling.tools.up.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, prepare
 from starling.tools.up.shared_state import shared_values
@@ -115,6 +115,8 @@ class Cluster(RunningCluster):
         )
         if self.options.unsharded:
             node.plain_ports = PlainPorts(free_port(), free_port(), free_port())
+        elif self.options.one_address:
+            node.plain_ports = PlainPorts(free_port())
         return node
 
     def _refuse_bus(self, port: int) -> None:
@@ -149,6 +151,8 @@ class Cluster(RunningCluster):
             found |= {"requirepass": self._password, "masterauth": self._password}
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
+        if self._is_forming and options.one_address:
+            found |= CLOSED_PORTS
         return {**found, **options.directives, **(UNMANAGED if self._is_forming else {})}
 
     def __enter__(self) -> Self:
@@ -216,6 +220,8 @@ class Cluster(RunningCluster):
         if options.managed:
             wanted = {**UNMANAGED, **options.directives, "cluster-shards": str(options.primaries)}
             start_managing(clients.values(), {name: wanted[name] for name in UNMANAGED}, TIMEOUT_S)
+            for node in self.nodes:
+                open_plain_ports(node.admin, node.plain_ports, tls=options.tls)
             self.autopilot.wait_idle()
 
     def add_node(self, primary: Node | None = None) -> Node:

@@ -118,7 +118,7 @@ class Node:
 
     @property
     def standalone_port(self) -> int:
-        """The port on which an unsharded cluster looks like one standalone primary. 0 in a sharded one."""
+        """The port on which the cluster looks like one server. 0 without `unsharded` or `one_address`."""
         return self.plain_ports.standalone
 
     @property
@@ -197,7 +197,7 @@ class Node:
     def start(self) -> None:
         """Starts the process without waiting for it to accept connections."""
         ports = self.plain_ports.directives(tls=self._access.tls is not None)
-        directives = {**self._directives(self.address, self.port), **ports, **self.settings}
+        directives = {**ports, **self._directives(self.address, self.port), **self.settings}
         with signals_deferred():  # After Ctrl-C, end() must know the process.
             self._process = start(self._dir, directives, self._command)
         self._event_log.add_node_log(self._dir.log)

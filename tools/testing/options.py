@@ -47,6 +47,9 @@ class Options:
     unsharded: bool = field(
         default=False, metadata={"help": "one shard for clients without cluster support; implies managed"}
     )
+    one_address: bool = field(
+        default=False, metadata={"help": "clients without cluster support reach all shards; implies managed"}
+    )
     directives: Mapping[str, Any] = field(default_factory=dict)
     """Additional redis.conf directives for every node. Names and values are stored as redis.conf has them."""
 
@@ -58,6 +61,8 @@ class Options:
         self._take_shape_from_directives()
         if self.unsharded:
             self._check_unsharded()
+        elif ports := sorted(self.directives.keys() & {"standalone-port", "standalone-tls-port"}):
+            raise ValueError(f"{ports[0]} cannot be set as a directive: pass `one_address=True` instead")
         if 0 < self.replicas < self.write_acks and not self.server:
             raise ValueError(
                 f"write_acks must be at most {self.replicas}, the number of replicas per primary"
@@ -86,7 +91,7 @@ class Options:
 
     def _take_shape_from_directives(self) -> None:
         """Replaces cluster-shards and cluster-replicas by the options that mean the same."""
-        is_managed = self.managed or self.spares or self.unsharded
+        is_managed = self.managed or self.spares or self.unsharded or self.one_address
         if self.directives.get("cluster-shards", "0") == "0" and not is_managed:
             return
         directives = dict(self.directives)

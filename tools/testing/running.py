@@ -107,7 +107,7 @@ class RunningCluster:
     def url(self) -> str:
         """The redis:// URL of a reachable node, or rediss:// with TLS, for redis-py and other clients.
 
-        In an unsharded cluster it is a replica's standalone port, which outlives the primary.
+        If there are standalone ports, it is a replica's, which outlives the primary.
         """
         return self.url_of(self._client_entry())
 
@@ -129,7 +129,7 @@ class RunningCluster:
         return [(node.host, node.sentinel_port) for node in self.nodes if node.sentinel_port]
 
     def client(self, node: Node | None = None, /, **options: Any) -> RedisCluster | Any:
-        """Returns a redis-py RedisCluster, or a plain Redis for an unsharded cluster. It connects to `node`,
+        """Returns a redis-py RedisCluster, or a plain Redis for a standalone port. It connects to `node`,
         or else to `url`. `options` are passed to from_url().
         """
         from redis import Redis
@@ -142,7 +142,7 @@ class RunningCluster:
         return client
 
     def cluster_client(self, node: Node | None = None, /, **options: Any) -> RedisCluster:
-        """Like client(), but returns a RedisCluster for an unsharded cluster too."""
+        """Like client(), but always returns a RedisCluster."""
         from redis.cluster import RedisCluster
 
         node = node or self.entry()
