@@ -43,3 +43,11 @@ def test_the_unsharded_file_has_the_same_hardening_and_health_check():
         for key in SERVICES[name].keys() - {"networks", "entrypoint", "command", "ports", "depends_on"}:
             assert service[key] == SERVICES[name][key], (name, key)
         assert all(each.startswith("${STARLING_PUBLISH_IP:-127.0.0.1}:") for each in service.get("ports", ()))
+
+
+def test_the_one_address_file_only_adds_the_standalone_port():
+    services = yaml.safe_load((ROOT / "docker-compose.one-address.yml").read_text())["services"]
+    assert services.keys() == SERVICES.keys() - {"admin"}
+    for name, service in services.items():
+        assert service["command"] == SERVICES[name]["command"] + " --standalone-port 6380"
+        assert all(each.startswith("${STARLING_PUBLISH_IP:-127.0.0.1}:") for each in service.get("ports", ()))

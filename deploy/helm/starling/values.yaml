@@ -10,6 +10,8 @@ spares: 0
 # With true, there is one shard, and the Service looks like one standalone Redis to any client. Leave `shards` as
 # it is. There are at least 2 replicas, and config.cluster-write-acks defaults to 1. An upgrade cannot change this.
 unsharded: false
+# With true, the Service NAME-standalone lets clients without cluster support reach all shards, on port 6379.
+oneAddress: false
 
 image:
   # Build Starling's Dockerfile and push it to your registry. There is no public image.

@@ -33,8 +33,12 @@ cluster-preferred-endpoint-type hostname
 {{- else }}
 port {{ $port }}
 {{- end }}
-{{- if .Values.unsharded }}
 {{- $suffix := ternary "tls-port" "port" .Values.tls.enabled }}
+{{- if and .Values.oneAddress .Values.unsharded }}
+{{- fail "oneAddress is for sharded clusters; the Service of an unsharded one already suits any client" }}
+{{- else if .Values.oneAddress }}
+standalone-{{ $suffix }} 6380
+{{- else if .Values.unsharded }}
 cluster-unsharded yes
 standalone-{{ $suffix }} 6379
 standalone-replica-{{ $suffix }} 6380

@@ -14,6 +14,20 @@ spec:
     - {name: sentinel, port: 26379, targetPort: sentinel}
     - {name: cluster, port: 7000, targetPort: cluster}
     {{- end }}
+{{- if .Values.oneAddress }}
+---
+# For clients without cluster support. The target is a name, so that a rollout sends none to a pod without the port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "starling.name" . }}-standalone
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "starling.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "starling.selector" . | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: standalone}
+{{- end }}
 ---
 # Gives each pod a host name. A pod needs its name to join the cluster, and so before it is ready.
 apiVersion: v1

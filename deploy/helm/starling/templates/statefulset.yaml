@@ -98,6 +98,8 @@ spec:
             - {name: replica-reads, containerPort: 6380}
             - {name: sentinel, containerPort: 26379}
             - {name: cluster, containerPort: 7000}
+            {{- else if .Values.oneAddress }}
+            - {name: standalone, containerPort: 6380}
             {{- end }}
             - {name: bus, containerPort: 16379}
             - {name: bus-udp, containerPort: 16379, protocol: UDP}
