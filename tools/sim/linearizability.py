@@ -66,6 +66,14 @@ class Operation:
         return f"{self.called_us}..{ends} client {self.client}: {self.summary}"
 
 
+class PipelinedOperation(Operation):
+    """Although a client's pipelined operations overlap in time, those that succeed must take effect in the
+    order in which the history lists them.
+    """
+
+    __slots__ = ()
+
+
 def by_key(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
     """Groups the operations by key, each group sorted by call time."""
     found: dict[str, list[Operation]] = {}
@@ -140,12 +148,17 @@ class _Search:
     def _successors(self, done: int, used: int, value: str | None) -> Iterator[tuple[int, int, str | None]]:
         # An operation called after the earliest pending return must take effect after that operation.
         horizon_us = NEVER_US
+        pipelining: set[int] = set()
         for index in range(_lowest_clear_bit(done), len(self._known)):
             each = self._known[index]
             if each.called_us > horizon_us:
                 break
             if not done >> index & 1:
                 horizon_us = min(horizon_us, each.returned_us)
+                if isinstance(each, PipelinedOperation):
+                    if each.client in pipelining:
+                        continue
+                    pipelining.add(each.client)
                 if (after := self._apply(each, value)) != _IMPOSSIBLE:
                     yield done | 1 << index, used, after
         tried: set[tuple[str, str | None]] = set()

@@ -92,15 +92,21 @@ class RecordingClient(ABC):
         They are added to `history` with their results, or without if they are writes that may have been
         executed.
         """
-        args = self._command(parts)
-        address, reply = self.request([part.key for part in parts], args, sleep, form)
+        address, reply = self.request([part.key for part in parts], self._command(parts), sleep, form)
+        return self.record(parts, history, address, reply)
+
+    def record(
+        self, parts: Sequence[Operation], history: list[Operation], address: Address, reply: Any
+    ) -> AdminError | None:
+        """Like perform(), for a command that has already got its reply or error."""
         for part in parts:
             part.node = self._name_of(address)
         if isinstance(reply, AdminError):
             if parts[0].kind not in READS and not is_refused(reply):
                 history += parts
             return reply
-        for part, result in zip(parts, reply if args[0] == "MGET" else [reply] * len(parts), strict=True):
+        is_mget = len(parts) > 1 and parts[0].kind == READ
+        for part, result in zip(parts, reply if is_mget else [reply] * len(parts), strict=True):
             part.returned_us = self.now_us()
             _set_result(part, result)
         history += parts

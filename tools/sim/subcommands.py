@@ -284,6 +284,9 @@ def autopilot(
     unsharded: Annotated[
         bool, typer.Option("--unsharded", help="Simulate unsharded clusters of three and five voters.")
     ] = False,
+    one_address: Annotated[
+        bool, typer.Option("--one-address", help="Add plain clients that pipeline through standalone-port.")
+    ] = False,
     duration_ms: FaultDuration = AUTOPILOT_DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -300,7 +303,12 @@ def autopilot(
         AUTOPILOT_GROUPS,
     )
     work = partial(
-        try_autopilot, unsharded=unsharded, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline
+        try_autopilot,
+        unsharded=unsharded,
+        one_address=one_address,
+        kinds=kinds,
+        duration_ms=duration_ms,
+        with_timeline=timeline,
     )
     found, broken = _search("autopilot", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     steps = sum((Counter(outcome.steps) for outcome in found), Counter[str]())

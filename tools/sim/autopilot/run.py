@@ -15,19 +15,23 @@ from starling.tools.sim.autopilot.ballast import FULLEST_BYTES, Ballast
 from starling.tools.sim.autopilot.convergence import Convergence
 from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.operations import Administrator
+from starling.tools.sim.autopilot.plain_client import PlainClient
 from starling.tools.sim.autopilot.shared_changes import SharedChanges
 from starling.tools.sim.autopilot.shared_checks import SharedChecks
 from starling.tools.sim.autopilot.state import ManagedState, label
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import DEFAULT, draw_outage
+from starling.tools.sim.history.machines import CLIENT_HOST
 from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.phases import Run, new_state, without_gc
 from starling.tools.sim.history.state import REPLACE_AFTER_MS, Setup
+from starling.tools.sim.nodes.process import SimProcess
 
 DURATION_MS = 4000
 _SLOTS = (0, 5460, 5462, 10921, 10923, 16383)
 """The slots of the clients' keys. They lie at the ends of three shards' ranges, which move first."""
 _RESTARTED_NODES = 4
+_PLAIN_CLIENTS = 3
 
 
 @dataclass
@@ -45,27 +49,28 @@ def try_autopilot(
     duration_ms: int = DURATION_MS,
     with_timeline: bool = False,
     unsharded: bool = False,
+    one_address: bool = False,
 ) -> ManagedOutcome:
     """Simulates a self-managing cluster for one seed, and returns the result of the checks.
 
     `kinds` names the enabled operations and faults (see kinds.py), which go on for `duration_ms` after the
-    founding.
+    founding. `one_address` adds plain clients, and always uses write acks.
     """
     with without_gc():
         # No variable may refer to the run, or the collection at the end of this block could not free it.
-        return _Run(_new_state(seed, kinds, unsharded), duration_ms).run(with_timeline)
+        return _Run(_new_state(seed, kinds, unsharded, one_address), duration_ms).run(with_timeline)
 
 
-def _new_state(seed: int, kinds: frozenset[str], unsharded: bool) -> ManagedState:
+def _new_state(seed: int, kinds: frozenset[str], unsharded: bool, one_address: bool = False) -> ManagedState:
     rng = random.Random(f"autopilot {seed}")
-    acks = int(rng.random() < 0.85)
+    acks = int(rng.random() < 0.85 or one_address)
     shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
     if unsharded:
         acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
     outage = draw_outage(seed, kinds)
     if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
         shape = Shape(1, 4) if unsharded else Shape(3, 2)
-    if outage and rng.random() < 0.2:
+    if outage and rng.random() < 0.2 and not one_address:
         acks = 0
     spares = rng.choice((0, 1, 1, 2) if shape.size < 8 else (0, 0, 1))
     has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds) == 1)
@@ -77,6 +82,7 @@ def _new_state(seed: int, kinds: frozenset[str], unsharded: bool) -> ManagedStat
         has_hostnames=rng.random() < 0.8,
         has_service=rng.random() < 0.3,
         maxmemory=int(FULLEST_BYTES * rng.choice((1.15, 1.5, 3))) if has_memory else 0,
+        one_address=one_address,
     )
     return new_state(ManagedState, seed, kinds, acks, _SLOTS, setup)
 
@@ -92,6 +98,7 @@ class _Run(Run[ManagedState]):
         self._ballast = Ballast(state)
         self._shared = SharedChanges(state)
         self._shared_checks = SharedChecks(state, self._faults, self._shared)
+        self._plain_clients: list[SimProcess] = []
 
     def run(self, with_timeline: bool) -> ManagedOutcome:
         history, simulated_ms = super().run(with_timeline), self._state.now_ms - START_US // 1000
@@ -123,6 +130,9 @@ class _Run(Run[ManagedState]):
 
     def _disturb(self) -> None:
         state = self._state
+        for _ in range(_PLAIN_CLIENTS * state.setup.one_address):
+            client = PlainClient(next(state.client_numbers), state)
+            self._plain_clients.append(SimProcess(state.cluster, CLIENT_HOST, client.work))
         may_restart = "rolling-restart" in state.kinds and not state.setup.maxmemory
         if may_restart and (self._random.random() < 0.09 or len(state.kinds) == 1):
             with self._without_faults():
@@ -168,4 +178,6 @@ class _Run(Run[ManagedState]):
         convergence.wait(self._shared_checks.unsettled)
         shared.start_check()
         convergence.wait(lambda: "the shared state cannot be read" * shared.is_busy)
+        # A pipeline enters the history only when it ends.
+        convergence.wait(lambda: "a pipeline does not end" * any(each.alive for each in self._plain_clients))
         self._ballast.check()

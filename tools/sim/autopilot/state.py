@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Literal, get_args
 
 from starling.protocol.gossip.autopilot_state import ClusterConfig
+from starling.tools.sim.autopilot import plain_client
 from starling.tools.sim.history.machines import MAIN, Machine
 from starling.tools.sim.history.state import RunState, self_managing
 
@@ -56,6 +57,8 @@ class ManagedState(RunState):
         setup = self.setup
         seeds = [f"n{each}.{MAIN}" for each in setup.seeds] + [MAIN] * setup.has_service
         settings = self_managing(seeds, setup.shape) | {"cluster_ordinal": str(ordinal)}
+        if setup.one_address:
+            settings |= plain_client.DIRECTIVES
         if setup.maxmemory:
             settings |= {"maxmemory": str(setup.maxmemory), "cluster_balance": "memory"}
         return super()._directives(ordinal) | settings

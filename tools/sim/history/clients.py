@@ -10,7 +10,16 @@ from functools import cache, partial
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import NO_AUTH, Address, Arg, Client, Clients, ServerError, UnreachableError
+from starling.tools.admin.client import (
+    NO_AUTH,
+    Address,
+    AdminError,
+    Arg,
+    Client,
+    Clients,
+    ServerError,
+    UnreachableError,
+)
 from starling.tools.sim.history.forms import draw_form
 from starling.tools.sim.history.machines import READER_HOST
 from starling.tools.sim.history.state import RunState
@@ -93,8 +102,11 @@ class HistoryClient(RecordingClient):
                 self._run(process, rng.choice((READ, WRITE)), keys[:2])
             else:
                 key = rng.choice(keys)
-                self._run(process, RELEASE if key in self._tokens else rng.choice(_MIX[type_of(key)]), [key])
+                self._run(process, self._draw_kind(key), [key])
             process.sleep(rng.uniform(0.002, pause_s_max))
+
+    def _draw_kind(self, key: str) -> str:
+        return RELEASE if key in self._tokens else self._random.choice(_MIX[type_of(key)])
 
     def burst(self, slot: int, process: SimProcess) -> None:
         """Sends requests for one slot without pauses, so that some arrive during its hand-over."""
@@ -167,14 +179,18 @@ class HistoryClient(RecordingClient):
         error = self.perform(parts, self._operations, process.sleep, form)
         if form != PLAIN:
             self._state.detail(f"client {self._number}", f"{kind} {first.key} was sent as {form}")
+        self._finished(first, error)
+        return not error
+
+    def _finished(self, first: Operation, error: AdminError | None) -> None:
+        """Notes a command's error, and which locks this client may now hold."""
         if error:
             self.error = str(error)
             self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
-        if kind == ACQUIRE and (first.result or (error and not is_refused(error))):
+        if first.kind == ACQUIRE and (first.result or (error and not is_refused(error))):
             self._tokens[first.key] = first.value or ""
-        elif kind == RELEASE and not error:
+        elif first.kind == RELEASE and not error:
             self._tokens.pop(first.key, None)
-        return not error
 
     def _value(self, kind: str, key: str) -> str | None:
         if kind == RELEASE:

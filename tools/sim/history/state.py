@@ -42,6 +42,7 @@ class Setup:
     spares: int = 0
     has_service: bool = False
     maxmemory: int = 0
+    one_address: bool = False
 
 
 @dataclass

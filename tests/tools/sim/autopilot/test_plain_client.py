@@ -1,0 +1,28 @@
+"""Tests the histories of `starling sim autopilot --one-address`."""
+
+import pytest
+
+from starling.tools.sim.autopilot.run import try_autopilot
+from starling.tools.sim.history.kinds import select
+from starling.tools.sim.linearizability import INCREMENT, PipelinedOperation, is_linearizable
+
+
+@pytest.mark.parametrize(
+    ("clients", "results", "expected"),
+    [((1, 1), (1, 2), True), ((1, 1), (2, 1), False), ((1, 2), (2, 1), True), ((1, 1, 2), (1, 3, 2), True)],
+)
+def test_only_one_client_s_pipeline_must_keep_its_order(clients, results, expected):
+    pairs = zip(clients, results, strict=True)
+    history = [PipelinedOperation(client, INCREMENT, "k", None, 0, 9, result) for client, result in pairs]
+    assert is_linearizable(history) == expected
+
+
+@pytest.mark.parametrize("faults", [(), ("crash", "failover")])
+@pytest.mark.slow
+def test_pipelines_are_linearizable_while_slots_move(faults):
+    outcome = try_autopilot(
+        2, select(("scale", "scripts", "transactions", *faults)), duration_ms=2000, one_address=True
+    )
+    assert outcome.reason == ""
+    assert outcome.steps["MOVE"]
+    assert outcome.operations > 500  # The cluster clients send far fewer.

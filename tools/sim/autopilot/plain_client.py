@@ -1,0 +1,74 @@
+"""A client without cluster support, which sends pipelines to the standalone port of any node."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Any, NamedTuple
+
+from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
+from starling.tools.sim.history.clients import HistoryClient, keys_of
+from starling.tools.sim.history.forms import Form, draw_form
+from starling.tools.sim.history.kinds import VARIATIONS
+from starling.tools.sim.linearizability import READ, READS, WRITE, Operation, PipelinedOperation
+from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.recording import PLAIN
+
+_PORT = 6379
+DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
+_REPLY_S = 4.0
+_OUTAGE_ERRORS = ("MASTERDOWN", "NOREPLICAS", "MISCONF", "BUSY")
+_INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}
+"""In a run with only these kinds, no request may fail."""
+
+
+class _Command(NamedTuple):
+    parts: list[Operation]
+    form: Form
+    requests: list[list[Arg]]
+
+
+class PlainClient(HistoryClient):
+    """Never resends a request. A redirect fails the run, as does any error that no outage explains."""
+
+    def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
+        rng, connection = self._random, None
+        while not self._state.is_over:
+            connection = connection or Client((self._any_address()[0], _PORT), timeout_s=_REPLY_S)
+            # With few slots, a pipeline often has several requests for one key.
+            slots = rng.sample(self._state.slots, rng.choice((1, 2, 3)))
+            commands = [self._draw_command(slots) for _ in range(rng.choice((1, 4, 12)))]
+            if not self._exchange(connection, commands):
+                connection = None
+            process.sleep(rng.choice((0.001, rng.uniform(0.001, pause_s_max))))
+
+    def _draw_command(self, slots: list[int]) -> _Command:
+        rng = self._random
+        if rng.random() < 0.15:
+            kind, form = rng.choice((READ, WRITE)), PLAIN
+            keys = [key for slot in slots for key in keys_of(slot)[:2]]
+        else:
+            keys = [rng.choice(keys_of(rng.choice(slots)))]
+            kind = self._draw_kind(keys[0])
+            form = draw_form(rng, self._state.kinds, is_read=kind in READS)
+        parts: list[Operation] = [
+            PipelinedOperation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys
+        ]
+        return _Command(parts, form, form.requests(self._command(parts), keys))
+
+    def _exchange(self, connection: Client, commands: list[_Command]) -> bool:
+        """Sends one pipeline and records its results. Returns whether the connection is still open."""
+        address, is_open = connection.address, True
+        results: list[Any]
+        try:
+            with connection.pinned():
+                replies = iter(connection.pipeline([one for each in commands for one in each.requests]))
+            results = [each.form.result(address, [*islice(replies, len(each.requests))]) for each in commands]
+        except UnreachableError as lost:
+            results, is_open = [lost] * len(commands), False
+        for (parts, _, _), result in zip(commands, results, strict=True):
+            error = self.record(parts, self._operations, address, result)
+            self._finished(parts[0], error)
+            is_outage = not isinstance(error, ServerError) or error.code in _OUTAGE_ERRORS
+            if error and (not is_outage or self._state.kinds <= _INVISIBLE):
+                self._state.failures.append(f"error for a plain client: {error}")
+        return is_open
