@@ -28,6 +28,7 @@ from starling.tools.bench.replay import run_replay
 from starling.tools.bench.replica_cost import run_replica_cost
 from starling.tools.bench.restarts import run_restarts
 from starling.tools.bench.results import Plan, Rows
+from starling.tools.bench.routing import run_routing
 from starling.tools.bench.scripts import run_scripts
 from starling.tools.bench.slots import run_slots
 from starling.tools.bench.snapshots import run_snapshots
@@ -76,5 +77,6 @@ SECTIONS = {
     "replay": Section("Replaying an incremental AOF", run_replay, 120, is_optional=True),
     "relay": Section("The relay of standalone-port", run_relay, 300, is_optional=True),
     "restarts": Section("Restarts, against Redis with Sentinel", run_restarts, 120, is_optional=True),
+    "routing": Section("One address against twemproxy, per CPU second", run_routing, 600, is_optional=True),
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
 }
