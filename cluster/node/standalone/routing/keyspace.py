@@ -8,6 +8,7 @@ from typing import Final
 
 from starling.cluster.commands.arguments import scan_cursor
 from starling.cluster.node.standalone.routing.request import (
+    IN_PART,
     Pieces,
     Procedure,
     Request,
@@ -81,10 +82,12 @@ def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
         parts = [for_node(node_id, argv, slots=slots, writes=True) for node_id, slots in shards.items()]
         yield parts
         for part, slots in zip(parts, shards.values(), strict=True):
-            if not part.was_refused:
+            if not is_error(part.reply):
                 left = slotset.without(left, slots)
-                if is_error(part.reply) or not left:
-                    return part.reply
+        if error := first_error([part.reply for part in parts if not part.was_refused]):
+            return error if left == slotset.ALL_SLOTS else [b"".join(error)[:-2] + IN_PART + b"\r\n"]
+        if not left:
+            return parts[0].reply
         yield []
 
 

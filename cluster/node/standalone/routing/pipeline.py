@@ -13,7 +13,7 @@ from typing import Final
 
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
-from starling.cluster.node.standalone.routing.request import Request
+from starling.cluster.node.standalone.routing.request import IN_PART, Request
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
@@ -156,6 +156,8 @@ class Pipeline:
             self.replies.size_bytes -= part.reply_bytes
             if part.was_refused:
                 request.obstacle = part.obstacle
+            elif part.writes:
+                request.writes = True
         try:
             request.parts = next(request.procedure)
         except StopIteration as end:
@@ -260,7 +262,8 @@ class Pipeline:
             reason = b"The nodes disagree about the slot's owner"
         self._tunnels.timeouts += 1
         error = b"MASTERDOWN No primary took the request within standalone-wait-ms: " + reason
-        self.replies.fail(request, request.obstacle if is_lasting else error)
+        is_partial = request.procedure is not None and request.writes
+        self.replies.fail(request, (request.obstacle if is_lasting else error) + IN_PART * is_partial)
         return True
 
     # Flow control

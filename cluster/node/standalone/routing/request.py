@@ -19,6 +19,10 @@ have their replies, and returns the command's reply. After a refusal, it can yie
 """
 
 
+IN_PART = b" (it may have been applied on other slots)"
+"""Follows the error of one part of a write, which alone would mean that nothing has changed."""
+
+
 class Options:
     """What only some requests need."""
 

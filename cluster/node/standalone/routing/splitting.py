@@ -9,6 +9,7 @@ from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.node.standalone.routing.request import (
+    IN_PART,
     Pieces,
     Procedure,
     Request,
@@ -44,6 +45,8 @@ def merge(entry: CommandEntry, argv: list[bytes], by_slot: dict[int, Pieces]) ->
     """Returns the command's reply, given those to the commands of split()."""
     replies = list(by_slot.values())
     error = first_error(replies)
+    if error is not None and entry.writes and replies.count(error) < len(replies):
+        return [b"".join(error)[:-2] + IN_PART + b"\r\n"]
     if error is not None or len(replies) == 1 or entry.name == "mset":
         return error or replies[0]
     if entry.name != "mget":

@@ -49,6 +49,16 @@ def test_commands_are_split_across_slots(client):
     assert client.call("MSET", "a", 1, "b") == b"ERR wrong number of arguments for 'mset' command"
 
 
+def test_an_error_says_whether_other_slots_were_written(cluster, client):
+    own, full, _ = cluster.shard_keys()
+    config_set(cluster.shards[1:2], "min-replicas-to-write", "2")
+    also_full = cluster.key_on(cluster.shards[1], "other")
+    errors = ask(client, f"MSET {full} 1 {also_full} 1", f"MSET {own} 1 {full} 1", "FLUSHALL")
+    config_set(cluster.shards[1:2], "min-replicas-to-write", "0")
+    assert all(each.startswith(b"NOREPLICAS") for each in errors)
+    assert [b"may have been applied" in each for each in errors] == [False, True, True]
+
+
 def test_listings_and_flushes_cover_all_shards(client):
     keys = sorted([b"k%d" % n for n in range(50)] + [b"{t}%d" % n for n in range(50)])
     client.call("MSET", *(arg for key in keys for arg in (key, 1)))
