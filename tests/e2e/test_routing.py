@@ -74,8 +74,10 @@ def test_requests_and_replies_in_transit_are_bounded_and_evict_nothing(start, tm
     assert pipeline.execute()[1:] == [bytes(40_000)] * 499
 
     client.set(own, 0)
+    client.rpush(own_list := b"{%b}list" % own, *[bytes(1000)] * 2000)
     used_bytes, value = entry.info()["used_memory"], bytes(LARGE_BYTES)
     entry.config_set("maxmemory", used_bytes + (4 << 20), "maxmemory-policy", "allkeys-lru")
+    assert len(client.lrange(own_list, 0, -1)) == 2000
     assert client.set(large, value)
     assert client.get(large) == value
     assert client.mget(large, own) == [value, b"0"]
@@ -83,9 +85,9 @@ def test_requests_and_replies_in_transit_are_bounded_and_evict_nothing(start, tm
     psutil.Process(shards.processes[2].process.pid).suspend()
     address, reads = (HOST, shards.port), encode_command([b"GET", large]) * 1000
     with socket.create_connection(address) as deaf, socket.create_connection(address, timeout=1) as stuck:
-        deaf.sendall(reads)
+        deaf.sendall(encode_command([b"LRANGE", own_list, b"0", b"-1"]) * 100 + reads)
         with pytest.raises(TimeoutError):
             stuck.sendall(encode_command([b"GET", hung]) + reads * 3000)
         assert [client.incr(own), client.strlen(large)] == [1, LARGE_BYTES]
-        until("little memory", lambda: entry.info()["used_memory"] < used_bytes + (8 << 20))
+        until("little memory", lambda: entry.info()["used_memory"] < used_bytes + (24 << 20))
     assert entry.info()["evicted_keys"] == 0

@@ -69,6 +69,8 @@ class RelayedLink(Protocol):
 
     def report_login(self, *, is_logged_in: bool) -> None: ...
 
+    def when_drained(self, callback: Callable[[], None]) -> None: ...
+
 
 def _no_link(*_args: object) -> int:
     """Stands in for the methods of the link while there is none."""
@@ -511,7 +513,10 @@ class ClientConnection:
             host.world.call_at(host.world.now_ms(), self._resume)
 
     def _resume(self) -> None:
-        if self._link is not None:
+        if self._origin.stream is not None and self._link_unsent_bytes():
+            # The entry node buffers a routed client's requests, so their replies need not pile up here.
+            cast("RelayedLink", self._link).when_drained(self._resume)
+        elif self._link is not None:
             self._link.resume_reading()
             self._process_from_timer()
 

@@ -229,6 +229,15 @@ class Stream:
         """Lets the relay, which parses no requests, know which clients to close first at its own limits."""
         self._tunnel.signal(self.id, LOGGED_IN if is_logged_in else LOGGED_OUT)
 
+    def when_drained(self, callback: Callable[[], None]) -> None:
+        """Calls `callback` once, from a timer, when the output that is waiting has been sent."""
+
+        def schedule() -> None:
+            self.on_drained, world = None, self._tunnel.world
+            world.call_at(world.now_ms(), callback)
+
+        self.on_drained = schedule
+
     def end(self) -> None:
         """Shuts down the sending side, after the queued output."""
         if not self._ending:

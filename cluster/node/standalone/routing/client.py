@@ -120,6 +120,7 @@ class RoutedClient:
         self._connection.closed(reason)
         if self in self._shared.connected:
             del self._shared.connected[self]
+            self._pipeline.close()  # A postponed request may have opened a stream since _stop().
             self.session.origin = self.session.origin._replace(router=None)  # This breaks a reference cycle.
 
     def tick(self) -> None:

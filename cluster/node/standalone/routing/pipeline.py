@@ -83,7 +83,7 @@ class Pipeline:
             self.is_draining = True
 
     def accepts(self) -> bool:
-        is_full = self.count >= REQUESTS_MAX or self._request_bytes >= _BUFFERED_BYTES_MAX
+        is_full = self.count >= REQUESTS_MAX or self._request_bytes + self.replies.size_bytes >= _BUFFERED_BYTES_MAX
         return not (is_full or self.is_draining or self.replies.has_returned)
 
     def add(self, request: Request) -> None:
