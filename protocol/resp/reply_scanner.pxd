@@ -15,5 +15,7 @@ cdef class ReplyScanner:
     cdef void _end_line(self, int mark, long long length) noexcept
 
 
-@cython.locals(scanner=ReplyScanner, is_in_header=cython.bint, piece=bytes, at=Py_ssize_t, end=Py_ssize_t, element=list)
+@cython.locals(index=Py_ssize_t, at=Py_ssize_t, piece=bytes, rest=list)
+cpdef list after_header(list pieces)
+@cython.locals(scanner=ReplyScanner, piece=bytes, at=Py_ssize_t, end=Py_ssize_t, element=list)
 cpdef list split_array(list pieces)

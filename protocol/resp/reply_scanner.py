@@ -63,16 +63,24 @@ class ReplyScanner:
             self._values += length if mark in (_ARRAY, _SET) else 2 * length
 
 
+def after_header(pieces: list[bytes]) -> list[bytes]:
+    """Returns an encoded array without its first line."""
+    for index, piece in enumerate(pieces):
+        for at in range(len(piece)):
+            if piece[at] == _NEWLINE:
+                rest = pieces[index:]
+                rest[0] = piece[at + 1 :]
+                return rest if rest[0] else rest[1:]
+    return []
+
+
 def split_array(pieces: list[bytes]) -> list[list[bytes]]:
     """Returns the elements of an encoded array. They stay in pieces, so that large ones are not copied."""
-    scanner, is_in_header = ReplyScanner(), True
+    scanner = ReplyScanner()
     elements: list[list[bytes]] = []
     element: list[bytes] = []
-    for piece in pieces:
+    for piece in after_header(pieces):
         at = 0
-        while is_in_header and at < len(piece):
-            is_in_header = piece[at] != _NEWLINE
-            at += 1
         while (end := scanner.scan(piece, at)) >= 0:
             element.append(piece[at:end])
             elements.append(element)

@@ -187,13 +187,15 @@ class Ordered(Sequence[Peer]):
 class Owners:
     """Maps each slot to its owner. Simulated nodes share one table until they first change it."""
 
-    __slots__ = ("_ids", "_peers", "_shared")
+    __slots__ = ("_ids", "_peers", "_shared", "last_snapshot")
 
     def __init__(self, peers: Mapping[str, Peer], base: SharedView) -> None:
         self._peers = peers
         self.start_from(base)
 
     def start_from(self, base: SharedView) -> None:
+        self.last_snapshot: list[str] | None = None
+        """The result of snapshot(), until an owner changes."""
         self._ids = base.owner_ids
         self._shared = True
 
@@ -214,8 +216,8 @@ class Owners:
         return self._ids[slot]
 
     def snapshot(self) -> list[str]:
-        """Returns id_of() for all slots. The list never changes, and is reused until an owner does."""
-        self._shared = True
+        """Returns id_of() for all slots. The list never changes."""
+        self._shared, self.last_snapshot = True, self._ids
         return self._ids
 
     def among(self, slots: int) -> set[str]:
@@ -229,7 +231,7 @@ class Owners:
     def assign(self, slots: int, node_id: str) -> None:
         """Assigns these slots to a node, or unassigns them if `node_id` is ""."""
         if self._shared and slots:
-            self._ids = list(self._ids)
+            self._ids, self.last_snapshot = list(self._ids), None
             self._shared = False
         for first, last in slotset.to_ranges(slots):
             self._ids[first : last + 1] = [node_id] * (last - first + 1)

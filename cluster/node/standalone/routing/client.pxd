@@ -34,7 +34,7 @@ cdef class RoutedClient:
     cdef list _next
     cdef bytearray _pushes
     cdef long long _unread_bytes, _unread_start, _next_bytes, _timer_ms, _recheck_ms
-    cdef bint _is_open, _is_paused, _is_buffering, _has_ended, _is_plain, _awaits_engine, _has_used_engine
+    cdef bint _is_idle, _is_open, _is_paused, _is_buffering, _has_ended, _is_plain, _awaits_engine, _has_used_engine
 
     cpdef received(self, bytes data)
     @cython.locals(parsed_bytes=Py_ssize_t)
@@ -47,6 +47,8 @@ cdef class RoutedClient:
     cdef _read_requests(self)
     @cython.locals(argv=list)
     cdef list _next_request(self)
+    @cython.locals(argv=list)
+    cdef list _parse(self)
     @cython.locals(data=bytes, start=Py_ssize_t)
     cdef bytes _take_input(self)
     @cython.locals(entry=CommandEntry, user=User, slot=cython.int, request=Request)

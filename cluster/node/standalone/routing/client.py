@@ -80,6 +80,8 @@ class RoutedClient:
         self._timer: Timer | None = None
         self._timer_ms = self._recheck_ms = 0
         self._is_open = self._is_paused = self._is_buffering = self._has_ended = False
+        self._is_idle = True
+        """Whether all input has been parsed and taken."""
         self._is_plain = True
         """False in a mode such as MULTI, in which all requests pass through the engine."""
         self._awaits_engine = self._has_used_engine = False
@@ -105,8 +107,13 @@ class RoutedClient:
             return
         self._clients.traffic.reads += 1
         self._clients.traffic.bytes_read += len(data)
-        self._unread.append(data)
-        self._unread_bytes += len(data) + _READ_OVERHEAD_BYTES
+        if self._is_idle and len(data) <= _PARSED_BYTES_MAX:
+            self._reader.authenticated = self.session.authenticated
+            self._reader.feed(data)
+        else:
+            self._unread.append(data)
+            self._unread_bytes += len(data) + _READ_OVERHEAD_BYTES
+        self._is_idle = False
         self._server.clock.refresh()
         self.session.last_interaction_ms = self._connection.last_read_ms = self._server.clock.monotonic_ms()
         self.run()
@@ -129,7 +136,9 @@ class RoutedClient:
             self.session.last_interaction_ms = self._world.now_ms()
 
     def memory_bytes(self) -> int:
-        parsed_bytes = self._reader.pending_bytes + self._next_bytes + self.session.queued_bytes
+        parsed_bytes = self._next_bytes + self.session.queued_bytes
+        if not self._is_idle:
+            parsed_bytes += self._reader.pending_bytes
         return self._unread_bytes + parsed_bytes + self._pipeline.memory_bytes() + len(self._pushes)
 
     # Called by the engine
@@ -227,23 +236,28 @@ class RoutedClient:
 
     def _next_request(self) -> list[bytes] | None:
         argv, self._next, self._next_bytes = self._next, None, 0
-        if argv is not None:
-            return argv
+        if argv is None and not self._is_idle:
+            argv = self._parse()
+        if argv is None and not self._pipeline.count:
+            self._pipeline.overdue = ()
+            if self._has_ended:
+                self._close()
+        return argv
+
+    def _parse(self) -> list[bytes] | None:
         self._reader.authenticated = self.session.authenticated
         try:
             while (argv := self._reader.next()) is None and self._unread_bytes:
                 self._reader.feed(self._take_input())
+            self._is_idle = argv is None and not self._reader.pending_bytes
+            return argv
         except QueryBufferExceeded:
             self._overflow()
         except ProtocolError as error:
             if not self._pipeline.count:  # Otherwise the reader raises it again later.
                 self._connection.deliver(ErrorReply(b"ERR " + str(error).encode("latin-1")))
                 self._close()
-        if argv is None and not self._pipeline.count:
-            self._pipeline.overdue = ()
-            if self._has_ended:
-                self._close()
-        return argv
+        return None
 
     def _take_input(self) -> bytes:
         data, start = self._unread[0], self._unread_start

@@ -23,7 +23,10 @@ from starling.cluster.node.standalone.routing.tunnels import NO_OWNER, Tunnels
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import SLOTS, key_slot
+from starling.protocol.resp.reply_scanner import after_header
 
+_HEADER_PIECES_MAX: Final = 12
+"""Enough for an array's length, even if it arrives byte by byte."""
 _FINGERPRINTS: Final = 1 << 14
 
 
@@ -56,15 +59,8 @@ def _keys(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
     replies = yield from _read_all(tunnels, argv)
     if error := first_error(replies):
         return error
-    count, pieces = 0, []
-    for reply in replies:
-        rest, start = iter(reply), b""
-        while b"\n" not in start:
-            start += next(rest)
-        header, _, start = start.partition(b"\n")
-        count += int(header[1:])
-        pieces += [start, *rest] if start else list(rest)
-    return [b"*%d\r\n" % count, *pieces]
+    count = sum(int(b"".join(reply[:_HEADER_PIECES_MAX]).partition(b"\r")[0][1:]) for reply in replies)
+    return [b"*%d\r\n" % count, *(piece for reply in replies for piece in after_header(reply))]
 
 
 def _random_key(tunnels: Tunnels, argv: list[bytes]) -> Procedure:

@@ -31,7 +31,8 @@ cdef class NodeStream:
     cdef bint _is_accepted
     cdef bytes _token
     cdef Replies _replies
-    cdef object _sent
+    cdef list _sent
+    cdef Py_ssize_t _answered
     cdef ReplyScanner _scanner
     cdef References _references
 

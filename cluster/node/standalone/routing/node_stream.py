@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -72,7 +71,9 @@ class NodeStream:
         """Whether any write was sent, and any since the last successful WAIT."""
         self._token = token
         self._replies = replies
-        self._sent: deque[Request] = deque()
+        self._sent: list[Request] = []
+        self._answered = 0
+        """How many of them have got their reply in the current batch."""
         self._scanner = ReplyScanner()
         self.out: bytearray | None = None
         self._references = References()
@@ -131,7 +132,7 @@ class NodeStream:
     def received(self, data: bytes) -> None:
         at, size = 0, len(data)
         while at < size:
-            request = self._sent[0]
+            request = self._sent[self._answered]
             end = self._scanner.scan(data, at)
             if end < 0:
                 self._replies.add(request, data[at:] if at else data)
@@ -139,6 +140,8 @@ class NodeStream:
             self._replies.add(request, data[at:end] if end - at < size else data)
             self._end_reply(request)
             at = end
+        del self._sent[: self._answered]
+        self._answered = 0
         self._replies.on_change()
 
     def _end_reply(self, request: Request) -> None:
@@ -150,7 +153,7 @@ class NodeStream:
             request.queue_error = request.queue_error or error
             self._replies.discard(request)
             return
-        self._sent.popleft()
+        self._answered += 1
         request.is_sent, request.is_done = False, True
         if error and error.endswith(self._token):
             self._refused(
@@ -176,8 +179,8 @@ class NodeStream:
 
     def closed(self, _reason: str) -> None:
         self.is_closed = True
-        while self._sent:
-            request = self._sent.popleft()
+        unanswered, self._sent = self._sent[self._answered :], []
+        for request in unanswered:
             if not self._is_accepted:  # A stream sends nothing before that.
                 self._replies.give_back(
                     request, b"MASTERDOWN The key's node does not accept this node's tunnel"

@@ -9,8 +9,8 @@ cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
 
 @cython.final
 cdef class Pipeline:
-    cdef object _tunnels, _session, _link, _snapshot, _pending
-    cdef list _owner_ids, _unflushed
+    cdef object _tunnels, _session, _link, _owners
+    cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
     cdef public dict streams
     cdef public tuple overdue
@@ -20,6 +20,7 @@ cdef class Pipeline:
 
     cdef Py_ssize_t memory_bytes(self) except -1
     cpdef begin(self)
+    @cython.locals(is_full=cython.bint)
     cdef bint accepts(self) except -1
     cpdef add(self, Request request)
     @cython.locals(stream=NodeStream)

@@ -7,7 +7,6 @@ only the client's oldest request is resent, and no new one is accepted until non
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -46,9 +45,9 @@ class Pipeline:
         self._tunnels = tunnels
         self._session = session
         self._link = link
-        self._snapshot = tunnels.core.owners.snapshot
+        self._owners = tunnels.core.owners
         self._owner_ids: list[str] | None = None
-        self._pending: deque[Request] = deque()
+        self._pending: list[Request] = []
         self._unflushed: list[NodeStream] = []
         self._request_bytes = self._paused_count = 0
         self.streams: dict[str, NodeStream] = {}
@@ -75,7 +74,7 @@ class Pipeline:
     # Sending
 
     def begin(self) -> None:
-        owner_ids = self._snapshot()
+        owner_ids = self._owners.last_snapshot or self._owners.snapshot()
         if not self.count:
             self._owner_ids = owner_ids
             self.is_draining = self.replies.has_returned = False
@@ -83,7 +82,9 @@ class Pipeline:
             self.is_draining = True
 
     def accepts(self) -> bool:
-        is_full = self.count >= REQUESTS_MAX or self._request_bytes + self.replies.size_bytes >= _BUFFERED_BYTES_MAX
+        is_full = (
+            self.count >= REQUESTS_MAX or self._request_bytes + self.replies.size_bytes >= _BUFFERED_BYTES_MAX
+        )
         return not (is_full or self.is_draining or self.replies.has_returned)
 
     def add(self, request: Request) -> None:
@@ -115,7 +116,7 @@ class Pipeline:
         elif request.slot < 0:
             node_id = self._tunnels.any_primary_id()
         elif request.retries or self._owner_ids is None:
-            node_id = self._snapshot()[request.slot]
+            node_id = self._owners.id_of(request.slot)
         else:
             node_id = self._owner_ids[request.slot]
         stream = self.streams.get(node_id)
@@ -184,7 +185,7 @@ class Pipeline:
                 out = new_buffer(min(self.replies.size_bytes, _BUFFERED_BYTES_MAX))
             if not self._take(request, out):
                 break
-            self._pending.popleft()
+            self._pending.pop(0)
             self.count -= 1
             self._request_bytes -= request.size_bytes
         return out

@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry
 from starling.cluster.node.standalone.routing.request cimport Request, first_error, to_array
 from starling.protocol.keyslot cimport key_slot
-from starling.protocol.resp.reply_scanner cimport split_array
+from starling.protocol.resp.reply_scanner cimport after_header, split_array
 
 
 cpdef bint is_splittable(CommandEntry entry, list argv) except -1

@@ -18,7 +18,7 @@ from starling.cluster.node.standalone.routing.request import (
     to_integer,
 )
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.reply_scanner import split_array
+from starling.protocol.resp.reply_scanner import after_header, split_array
 
 SPLITTABLE: Final = frozenset(("mget", "mset", "del", "unlink", "exists", "touch"))
 
@@ -51,6 +51,8 @@ def merge(entry: CommandEntry, argv: list[bytes], by_slot: dict[int, Pieces]) ->
         return error or replies[0]
     if entry.name != "mget":
         return [b":%d\r\n" % sum(map(to_integer, replies))]
+    if len(replies) == len(argv) - 1:  # Each key has a slot of its own, so they are in order.
+        return to_array([after_header(reply) for reply in replies])
     values = {slot: iter(split_array(reply)) for slot, reply in by_slot.items()}
     return to_array([next(values[key_slot(key)]) for key in argv[1:]])
 
