@@ -1,8 +1,9 @@
 cimport cython
 
+from starling.cluster.node.standalone.frames cimport decode_header, encode_frame
+
 cdef int DATA, CREDIT
 cdef Py_ssize_t FRAME_BYTES_MAX, _CREDIT_STEP_BYTES, _HEADER_BYTES
-cdef object _pack, _unpack_from
 
 cdef class Stream
 
@@ -22,7 +23,7 @@ cdef class Tunnel:
     cdef send(self, object stream_id, object data)
     @cython.locals(
         at=Py_ssize_t, size=Py_ssize_t, start=Py_ssize_t, end=Py_ssize_t, length=Py_ssize_t, kind=cython.int,
-        stream=Stream,
+        stream=Stream, stream_id=cython.uint,
     )
     cpdef received(self, bytes data)
 

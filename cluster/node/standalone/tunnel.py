@@ -10,11 +10,11 @@ therefore always read the tunnel, and a client that does not read delays nobody 
 
 from __future__ import annotations
 
-import struct
 from collections import deque
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from starling.cluster.node.standalone.frames import decode_header, encode_frame
 from starling.cluster.node.world import Endpoint, Link, World
 from starling.cluster.server.host import SocketState
 
@@ -42,7 +42,6 @@ _BACKLOG_BYTES_MAX: Final = 1 << 20
 """While this much waits in the tunnel's connection, data stays in its stream, where limits apply to it."""
 _RECHECK_MS: Final = 2
 _HEADER_BYTES: Final = 9
-_pack, _unpack_from = struct.Struct(">IBI").pack, struct.Struct(">IBI").unpack_from
 
 Address = tuple[str, int]
 Accept = Callable[[bool, tuple[Address, ...]], Endpoint | None]
@@ -90,7 +89,7 @@ class Tunnel:
             self._last_id = (self._last_id + 1) & 0xFFFFFFFF
         stream = Stream(self, self._last_id, client.peer_address, client.local_address, endpoint)
         payload = " ".join(map(str, (*client.peer_address, *client.local_address, int(by_tls)))).encode()
-        self._link_write(_pack(stream.id, OPEN, len(payload)) + payload)
+        self._link_write(encode_frame(stream.id, OPEN, len(payload), payload))
         return stream
 
     def abort(self) -> None:
@@ -103,11 +102,11 @@ class Tunnel:
 
     def signal(self, stream_id: int, kind: int, value: int = 0) -> None:
         """Sends a frame that has no payload."""
-        self._link_write(_pack(stream_id, kind, value))
+        self._link_write(encode_frame(stream_id, kind, value, b""))
 
     def send(self, stream_id: int, data: bytes | bytearray | memoryview) -> None:
         size = len(data)
-        self._link_write(_pack(stream_id, DATA, size) + data)
+        self._link_write(encode_frame(stream_id, DATA, size, data))
         self._unchecked_bytes += size
         if self._unchecked_bytes >= FRAME_BYTES_MAX:
             self._unchecked_bytes = 0
@@ -140,7 +139,7 @@ class Tunnel:
             data = self._partial + data
         at, size = 0, len(data)
         while size - at >= _HEADER_BYTES and not self.is_closed:
-            stream_id, kind, length = _unpack_from(data, at)
+            stream_id, kind, length = decode_header(data, at)
             start = at + _HEADER_BYTES
             end = start if kind == CREDIT else start + length
             if end - start > FRAME_BYTES_MAX:

@@ -7,8 +7,6 @@ from starling.protocol.resp.primitives cimport new_buffer
 from starling.protocol.resp.reply_scanner cimport ReplyScanner
 from starling.protocol.resp.writer cimport encode
 
-cdef Py_ssize_t _BUFFER_BYTES
-
 
 @cython.final
 cdef class Replies:

@@ -19,7 +19,6 @@ LOST: Final = (
     b"MASTERDOWN The connection to the key's node was lost during the request. It may have been applied."
 )
 _SCRIPTS_MAX: Final = 100
-_BUFFER_BYTES: Final = 256
 
 
 class Replies:
@@ -111,7 +110,7 @@ class NodeStream:
 
     def add_command(self, argv: list[bytes]) -> None:
         if self.out is None:
-            self.out = new_buffer(_BUFFER_BYTES)
+            self.out = new_buffer(0)
         encode(argv, 2, self.out, self._references)  # type: ignore[arg-type]  # list is invariant
 
     def flush(self) -> None:
