@@ -79,6 +79,10 @@ FINAL_SAVE_MS = 3000
 """How long a shutdown waits for a save of nodes.conf. A restart finds the rest in `nodes.conf.recent`."""
 
 
+def _uses_tunnels(options: ServerOptions) -> bool:
+    return options.cluster_unsharded or options.has_standalone_port()
+
+
 class ServerNode:
     """One running server. It creates and owns the databases, client connections, persistence, replication and
     cluster bus, and provides the callbacks through which they call each other.
@@ -112,8 +116,7 @@ class ServerNode:
         self.background = Background(world, self.clock, self.after_requests)
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process)
         self.replication = Replication(options, world.random)
-        relays = options.cluster_unsharded or options.has_standalone_port()
-        self.settings = Settings(relay_key=world.secret(KEY_BYTES) if relays else b"")
+        self.settings = Settings(relay_key=world.secret(KEY_BYTES) if _uses_tunnels(options) else b"")
         self.bus_port = options.bus_port()
         """The cluster bus port. It stays the same when CONFIG SET changes the client port."""
         update_settings(self.settings, options, self.bus_port)
