@@ -65,6 +65,23 @@ def test_a_crash_fails_only_what_was_under_way():
     assert subscriber.reply() == [b"message", b"c", b"m"]
 
 
+def test_a_hung_primary_delays_only_its_own_clients_until_it_is_replaced():
+    cluster = Routed(6, replicas=1, cluster_write_acks="0")
+    hung, (_, key, other) = cluster.shards[1], cluster.shard_keys()
+    entry = replica_of(cluster, cluster.shards[0])
+    known, new = cluster.plain(entry), cluster.plain(entry)
+    assert known.call("INCR", key) == 1
+    cluster.run(20)
+    hung.world.pause()
+    known.send("INCR", key)
+    new.send("INCR", key)
+    assert (cluster.plain(entry).call("INCR", other), known.replies) == (1, [])
+    assert [known.reply(), new.reply()] == [LOST, 2]
+    hung.world.resume()
+    cluster.until(lambda: hung.core.me.is_replica, 5000)
+    assert cluster.plain(hung).call("INCR", key) == 3
+
+
 def test_a_planned_failover_keeps_clients_and_their_timeouts():
     cluster = Routed(6, replicas=1)
     old, key, client = cluster.shards[0], cluster.shard_keys()[0], cluster.plain()
