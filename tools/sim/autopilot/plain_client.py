@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -16,7 +17,7 @@ from starling.tools.sim.recording import PLAIN
 _PORT = 6379
 DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
 _REPLY_S = 4.0
-_OUTAGE_ERRORS = ("MASTERDOWN", "NOREPLICAS", "MISCONF", "BUSY")
+_OUTAGE_ERROR = re.compile(r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY) ")
 _INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}
 """In a run with only these kinds, no request may fail."""
 
@@ -68,7 +69,7 @@ class PlainClient(HistoryClient):
         for (parts, _, _), result in zip(commands, results, strict=True):
             error = self.record(parts, self._operations, address, result)
             self._finished(parts[0], error)
-            is_outage = not isinstance(error, ServerError) or error.code in _OUTAGE_ERRORS
+            is_outage = not isinstance(error, ServerError) or _OUTAGE_ERROR.match(error.reply)
             if error and (not is_outage or self._state.kinds <= _INVISIBLE):
                 self._state.failures.append(f"error for a plain client: {error}")
         return is_open
