@@ -106,6 +106,11 @@ class RelayPort(StandalonePort):
 
     # New connections
 
+    def accept(self, *, by_tls: bool) -> Endpoint:
+        if not by_tls and self._admits():  # The role may change during a TLS handshake.
+            return ClientConnection(self._clients, _STANDALONE)
+        return super().accept(by_tls=by_tls)
+
     def accept_tunnel(self) -> Endpoint | None:
         return super().accept_tunnel() if self._is_primary() else None
 
