@@ -24,7 +24,7 @@ from starling.cluster.node.replication.client_pause import PAUSE_POLL_MS, holds_
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.rdb_channel import RdbChannel, StreamBuffer
 from starling.cluster.node.replication.sync_receiver import SyncReceiver
-from starling.cluster.node.runtime.errors import run_guarded
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
 from starling.cluster.node.world import Endpoint, Link
 from starling.cluster.replication.replica import (
     AckDue,
@@ -444,11 +444,11 @@ class PrimaryConnection:
         except CorruptFile as error:
             self._abandon()
             self._load_failed(error)
-        except OSError as error:
-            self.disk_failed = True
+        except RESOURCE_ERRORS as error:
+            self.disk_failed |= isinstance(error, OSError)
             self._machine.full_sync_failed(
                 "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA "
-                f"synchronization: {error.strerror or error}"
+                f"synchronization: {error_text(error)}"
             )
 
     def _load_failed(self, error: CorruptFile | LoadError) -> None:
