@@ -165,6 +165,8 @@ class AofWriter:
             self.annotations.rewrite_installed()
         if self._next is not None:
             adopted, self._next = self._next, None
+            if self.folder.retained and self._file is not None and self._unsynced_bytes:
+                _sync_soon(self._file, lambda _: None)  # After a power cut, a replica may need its end.
             self._continue_in(adopted.file, adopted.fed_bytes)
             self.flush()
         elif self.state == WAITING:
