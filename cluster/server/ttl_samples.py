@@ -5,16 +5,16 @@ Samples are drawn only when a figure is needed, so that writes do not pay for it
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections import Counter
-from itertools import compress
-from operator import attrgetter
+from array import array
 from random import Random
 from typing import NamedTuple
 
 from starling.cluster.store.key_entry import expiry_of
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.random_keys import next_filled
 from starling.cluster.store.table import Slot
+from starling.cluster.store.weighted_draw import draw_weighted
+from starling.protocol.keyslot import key_slot
 
 SAMPLED_KEYS = 128
 """The size of a sample. In a database with no more keys that have a TTL, all of them are read."""
@@ -24,8 +24,6 @@ CHANGED_SHARE = 8
 """A sample is not reused if the number of keys with a TTL has changed by more than 1/CHANGED_SHARE."""
 SAMPLED_SLOTS = 256
 """Keys are drawn from about this many slots, because visiting all 16384 takes milliseconds."""
-
-_EXPIRING = attrgetter("expiring")
 
 
 class _Sample(NamedTuple):
@@ -46,21 +44,29 @@ class TtlSamples:
 
     def average_ttl_ms(self, database: Keyspace) -> int:
         """Returns the average TTL of the keys that have one and have not expired, or 0 if there are none."""
-        keys, now_ms = len(database.expiry), database.clock.now_ms
+        keys, now_ms = database.expiry.count, database.clock.now_ms
         if not keys:
             return 0
+        if keys > SAMPLED_KEYS:
+            times_ms = self._recent_sample(database, keys, now_ms)
+        else:
+            self._cached.pop(database.index, None)
+            times_ms = self._draw(database)
+        times_ms = [at_ms for at_ms in times_ms if at_ms > now_ms]
+        return sum(times_ms) // len(times_ms) - now_ms if times_ms else 0
+
+    def _recent_sample(self, database: Keyspace, keys: int, now_ms: int) -> list[int]:
+        """Returns expiry times, from the last sample if that still represents the database."""
         sample = self._cached.get(database.index)
         if (
             sample is None
-            or keys <= SAMPLED_KEYS
             or sample.index_id != id(database.expiry)
             or abs(keys - sample.keys) > keys // CHANGED_SHARE
             or not 0 <= now_ms - sample.drawn_ms < CACHE_MS
         ):
-            sample = _Sample(id(database.expiry), keys, now_ms, sorted(self._draw(database)))
+            sample = _Sample(id(database.expiry), keys, now_ms, self._draw(database))
             self._cached[database.index] = sample
-        live_ms = sample.times_ms[bisect_right(sample.times_ms, now_ms) :]
-        return sum(live_ms) // len(live_ms) - now_ms if live_ms else 0
+        return sample.times_ms
 
     def expired_keys(self, database: Keyspace) -> int:
         """Estimates how many keys have expired but are still stored."""
@@ -69,33 +75,46 @@ class TtlSamples:
 
     def _draw(self, database: Keyspace) -> list[int]:
         """Returns the expiry times of a uniform sample of the keys that have one."""
-        filled, slots = database.expiry.filled, database.slots
-        if len(database.expiry) > SAMPLED_KEYS:
-            slots = self._some_slots(database)
+        keys: list[bytes] = []
+        if database.expiry.count > SAMPLED_KEYS:
             # Weighted by size, because keys with a hash tag can put most of the database in one slot.
-            sizes = list(map(_EXPIRING, slots))
-            counts = Counter(self._random.choices(range(len(slots)), sizes, k=SAMPLED_KEYS))
-            return [at_ms for index, count in counts.items() for at_ms in self._times(slots[index], count)]
-        found: list[int] = []
-        number = -1
-        while (number := filled.find(1, number + 1)) >= 0:
-            found += self._times(slots[number], slots[number].expiring)
-        return found
+            slots = self._some_slots(database)
+            sizes = array("q", _running_totals(slots))
+            keys = draw_weighted(slots, sizes, self._random, SAMPLED_KEYS, expiring_only=True)
+        else:
+            for slot in _all_slots(database):
+                if slot.count <= SAMPLED_KEYS:
+                    slot.list_keys(keys, alive_at_ms=0, expiring_only=True)
+                else:
+                    keys += slot.draw(self._random, slot.expiring, expiring_only=True)
+        return [expiry_of(database.slots[key_slot(key)][key]) for key in keys]
 
     def _some_slots(self, database: Keyspace) -> list[Slot]:
         """Returns evenly spaced slots with TTL keys, or all such slots if those few lack their share."""
-        filled, keys = database.expiry.filled, len(database.expiry)
+        filled, keys = database.expiry.filled, database.expiry.count
         step = filled.count(1) // SAMPLED_SLOTS + 1
-        first = self._random.randrange(step)
-        slots = list(compress(database.slots[first::step], filled[first::step]))
-        if abs(sum(map(_EXPIRING, slots)) * step - keys) <= keys // CHANGED_SHARE:
+        number, slots = int(self._random.random() * step), []
+        while number < len(filled):
+            if filled[number]:
+                slots.append(database.slots[number])
+            number += step
+        if slots and abs(_running_totals(slots)[-1] * step - keys) <= keys // CHANGED_SHARE:
             return slots
-        return list(compress(database.slots, filled))
+        return _all_slots(database)
 
-    def _times(self, slot: Slot, count: int) -> list[int]:
-        keys: list[bytes] = []
-        if count == slot.expiring and slot.count <= SAMPLED_KEYS:
-            slot.list_keys(keys, expiring_only=True)
-        else:
-            keys = slot.draw(self._random, count, expiring_only=True)
-        return [expiry_of(slot[key]) for key in keys]
+
+def _all_slots(database: Keyspace) -> list[Slot]:
+    """Returns the slots that have keys with a TTL."""
+    filled, slots, number = database.expiry.filled, [], -1
+    while (number := next_filled(filled, number + 1, len(filled))) < len(filled):
+        slots.append(database.slots[number])
+    return slots
+
+
+def _running_totals(slots: list[Slot]) -> list[int]:
+    """Returns, for each slot, the number of keys with a TTL in it and in the slots before it."""
+    totals, total = [], 0
+    for slot in slots:
+        total += slot.expiring
+        totals.append(total)
+    return totals

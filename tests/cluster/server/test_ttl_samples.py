@@ -43,3 +43,14 @@ def test_a_sample_is_replaced_when_it_is_old_or_the_keys_have_changed() -> None:
     assert samples.average_ttl_ms(database) == 30_000 - CACHE_MS
     fill(database, b"a", 1000, 40_000)
     assert samples.average_ttl_ms(database) == 40_000 - CACHE_MS
+
+
+@pytest.mark.parametrize("count", [100, 200, 5000])
+def test_a_reused_sample_agrees_with_a_new_one_after_keys_have_expired(count: int) -> None:
+    database, samples = Keyspace(Clock(NOW_MS)), TtlSamples()
+    fill(database, b"brief", count // 2, 10)
+    fill(database, b"long", count // 2, 10_000)
+    fill(database, b"persistent", count, None)
+    assert samples.average_ttl_ms(database) == pytest.approx(5000, rel=0.3)
+    database.clock.now_ms += 10
+    assert samples.average_ttl_ms(database) == TtlSamples().average_ttl_ms(database) == 9990
