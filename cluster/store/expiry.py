@@ -16,6 +16,7 @@ GROUP_SLOTS = 64
 
 _NO_BOUNDS = [NEVER_MS] * GROUPS
 _NONE_FILLED = bytearray(GROUPS * GROUP_SLOTS)
+_ARRAYS_BYTES = getsizeof(_NONE_FILLED) + getsizeof(_NO_BOUNDS)
 
 
 class ExpiryIndex:
@@ -43,7 +44,7 @@ class ExpiryIndex:
 
     def fixed_bytes(self) -> int:
         """Returns the bytes of the arrays, which do not grow with the number of keys."""
-        return 0 if self.filled is _NONE_FILLED else getsizeof(self.filled) + getsizeof(_NO_BOUNDS)
+        return 0 if self.filled is _NONE_FILLED else _ARRAYS_BYTES
 
     def update(self, number: int, slot: Slot, change: int) -> None:
         """Notes that TTLs in a slot have changed, and that `change` more of its keys have one."""

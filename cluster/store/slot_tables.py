@@ -30,6 +30,7 @@ _EMPTY_SLOT = Slot()
 _EMPTY_SLOTS = [_EMPTY_SLOT] * SLOTS
 """The list of 16384 empty per-slot tables that all empty databases share, to save memory."""
 _NONE_FILLED = bytearray(SLOTS)
+_ARRAYS_BYTES = getsizeof(_EMPTY_SLOTS) + getsizeof(_NONE_FILLED)
 _VISIBLE, _HIDDEN = 1, 2
 
 
@@ -161,11 +162,10 @@ class SlotTables:
 
     def fixed_bytes(self) -> int:
         """Returns the bytes of the arrays of 16384 slots, which do not grow with the number of keys."""
-        if not self.may_have_keys():
+        if self.slots is _EMPTY_SLOTS:
             return 0
-        tables = getsizeof(self.slots) + getsizeof(self._filled)
         return (
-            tables
+            _ARRAYS_BYTES
             + self.expiry.fixed_bytes()
             + self._random.fixed_bytes()
             + self._random_expiring.fixed_bytes()

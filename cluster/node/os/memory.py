@@ -81,16 +81,18 @@ class OsMemory:
 
     def _read_totals(self) -> Allocated:
         size, blocks, fragmented_bytes, dirty_bytes = slabs.statistics()
-        return Allocated(
+        includes_native_libraries, has_large_bytes, is_running_total = False, True, True
+        return Allocated(  # Keywords would double the cost.
             size,
             counted_bytes(),
             self._handshakes() * HANDSHAKE_OWN_BYTES_MAX + self._waiting() * WAITING_BYTES,
             time.perf_counter_ns() + _RUNNING_TOTAL_CACHE_NS,
-            includes_native_libraries=False,
-            small_blocks=blocks,
-            is_running_total=True,
-            fragmented_bytes=fragmented_bytes,
-            dirty_bytes=dirty_bytes,
+            includes_native_libraries,
+            has_large_bytes,
+            blocks,
+            is_running_total,
+            fragmented_bytes,
+            dirty_bytes,
         )
 
     def _walk(self, count: Callable[[], Allocated]) -> Allocated:

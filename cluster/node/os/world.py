@@ -487,18 +487,18 @@ class OsWorld:
         own = resource.getrusage(resource.RUSAGE_SELF)
         children = resource.getrusage(resource.RUSAGE_CHILDREN)
         thread = resource.getrusage(_RUSAGE_THREAD)
-        return Usage(
-            rss_bytes=self._resident.size_bytes(),
-            rss_peak_bytes=peak_resident_bytes(own),
-            system_memory_bytes=self._system_memory_bytes,
-            cpu_system_s=own.ru_stime,
-            cpu_user_s=own.ru_utime,
-            cpu_system_children_s=children.ru_stime,
-            cpu_user_children_s=children.ru_utime,
-            forks=self._forks,
-            last_fork_us=self._last_fork_us,
-            cpu_system_main_thread_s=thread.ru_stime,
-            cpu_user_main_thread_s=thread.ru_utime,
+        return Usage(  # Keywords would double the cost.
+            self._resident.size_bytes(),
+            peak_resident_bytes(own),
+            self._system_memory_bytes,
+            own.ru_stime,
+            own.ru_utime,
+            children.ru_stime,
+            children.ru_utime,
+            self._forks,
+            self._last_fork_us,
+            thread.ru_stime,
+            thread.ru_utime,
         )
 
     def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:

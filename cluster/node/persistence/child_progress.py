@@ -86,4 +86,6 @@ class ChildTracker:
     def info_fields(self) -> dict[str, str | int]:
         """Returns the INFO persistence fields about children. If several are running, the newest is shown."""
         fields: dict[str, str | int] = self._open[-1].info_fields() if self._open else {}
-        return fields | {f"{kind}_last_cow_size": size for kind, size in self._last_bytes.items()}
+        fields["rdb_last_cow_size"] = self._last_bytes[RDB]
+        fields["aof_last_cow_size"] = self._last_bytes[AOF]
+        return fields
