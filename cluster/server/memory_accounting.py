@@ -164,6 +164,12 @@ class MemoryAccounting:
             self._use_measurement(self._host.allocated(force=True))
         return self.used_bytes()
 
+    def reported_waiting_bytes(self) -> int:
+        """Returns `mem_not_counted_for_evict`. Call it after reported_bytes(), which may have measured it."""
+        if self._counted.is_running_total:
+            return self._excluded_bytes - self._counted.handshake_bytes_max
+        return self._waiting_bytes()
+
     def active_bytes(self, used_bytes: int, resident_bytes: int) -> int:
         """Returns `allocator_active`: used plus fragmented memory, or RSS if the allocator cannot say."""
         counted = self._counted

@@ -1,7 +1,10 @@
 cimport cython
 
 from starling.cluster.commands.server.info_text cimport InfoText, fixed
+from starling.cluster.server.client_info cimport ClientCounts
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.event_loop cimport LoopStatistics
+from starling.cluster.server.overhead cimport Overhead
 from starling.cluster.spec.command cimport CommandStats
 from starling.cluster.store.keyspace cimport Keyspace
 
@@ -12,18 +15,24 @@ cdef _take(InfoText out, dict hosted, dict defaults)
 cdef _server(Context ctx, InfoText out)
 cdef _listeners(InfoText out, object options)
 cdef _tcp_port(Context ctx)
-@cython.locals(hosted=dict)
+@cython.locals(hosted=dict, counts=ClientCounts)
 cdef _clients(Context ctx, InfoText out)
 @cython.locals(value=double, unit=str)
 cpdef str human(object count)
 cdef str _ratio(double part, double whole)
 @cython.locals(fields=dict)
 cdef _scripts(Context ctx, InfoText out)
-@cython.locals(hosted=dict, used=int64, peak=int64, active=int64, rss=int64, total=int64, dataset=int64)
+@cython.locals(
+    hosted=dict, overheads=Overhead, used=int64, peak=int64, active=int64, rss=int64, total=int64,
+    dataset=int64,
+)
 cdef _memory(Context ctx, InfoText out, object usage)
 @cython.locals(hosted=dict, name=str)
 cdef _persistence(Context ctx, InfoText out)
-@cython.locals(hosted=dict, database=Keyspace, expired=int64, hits=int64, misses=int64, local_expiries=int64)
+@cython.locals(
+    hosted=dict, loop=LoopStatistics, database=Keyspace, expired=int64, hits=int64, misses=int64,
+    local_expiries=int64,
+)
 cdef _stats(Context ctx, InfoText out, object usage)
 cdef _replication(Context ctx, InfoText out)
 cdef _cpu(Context _ctx, InfoText out, object usage)

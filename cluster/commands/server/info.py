@@ -15,7 +15,7 @@ from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Usage
 from starling.cluster.server.latency import percentiles_usec
-from starling.cluster.server.overhead import overhead
+from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
@@ -106,6 +106,8 @@ def _clients(ctx: Context, out: InfoText) -> None:
     out.add("total_watched_keys", len(watches.sessions))
     out.add("total_blocking_keys", waiters.key_count)
     out.add("total_blocking_keys_on_nokey", waiters.deletion_key_count)
+    if "relay_connections" in hosted:
+        out.add("relayed_clients", counts.relayed)
     out.extend(hosted)
 
 
@@ -150,8 +152,8 @@ def _memory(ctx: Context, out: InfoText, usage: Usage) -> None:
     rss, options = usage.rss_bytes, ctx.server.options
     used, peak = ctx.server.memory.reported_bytes(), ctx.server.memory.peak_bytes
     active = ctx.server.memory.active_bytes(used, rss)
-    overheads, hosted = overhead(ctx.server), ctx.server.host.info_fields("memory")
-    total = sum(overheads)
+    overheads, hosted = Overhead(ctx.server), ctx.server.host.info_fields("memory")
+    total = overheads.total
     dataset = max(0, used - total)
     out.add("used_memory", used)
     out.add("used_memory_human", human(used))
@@ -182,7 +184,7 @@ def _memory(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("rss_overhead_bytes", 0)
     out.add("mem_fragmentation_ratio", _ratio(rss, used))
     out.add("mem_fragmentation_bytes", max(0, rss - used))
-    out.add("mem_not_counted_for_evict", ctx.server.waiting_bytes())
+    out.add("mem_not_counted_for_evict", ctx.server.memory.reported_waiting_bytes())
     out.add("mem_replication_backlog", overheads.backlog)
     out.add("mem_total_replication_buffers", overheads.backlog + overheads.replicas)
     out.add("mem_replica_full_sync_buffer", ctx.server.replication.sync_buffer_bytes)
@@ -244,7 +246,8 @@ def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     expired = hits = misses = local_expiries = 0
     for database in server.databases:
         expired, hits, misses = expired + database.expired, hits + database.hits, misses + database.misses
-        local_expiries += len(database.expiry.local or ())
+        if database.expiry.local is not None:
+            local_expiries += len(database.expiry.local)
     out.add("total_connections_received", statistics.connections)
     out.add("total_commands_processed", statistics.calls)
     out.add("instantaneous_ops_per_sec", rates.ops_per_second)
@@ -385,14 +388,17 @@ def _cluster(ctx: Context, out: InfoText) -> None:
 
 
 def _keyspace(ctx: Context, out: InfoText) -> None:
-    databases = [each for each in ctx.server.databases if len(each)]
-    indexed = sum([len(each.field_expiry) for each in databases])
+    databases, indexed = [], 0
+    for database in ctx.server.databases:
+        if len(database):
+            databases.append(database)
+            indexed += len(database.field_expiry)
     for database in databases:
         out.add(
             f"db{database.index}",
-            f"keys={len(database)},expires={len(database.expiry)},"
+            f"keys={len(database)},expires={database.expiry.count},"
             f"avg_ttl={ctx.server.ttl_samples.average_ttl_ms(database)},"
-            f"subexpiry={database.count_expiring_hashes(indexed)}",
+            f"subexpiry={database.count_expiring_hashes(indexed) if indexed else 0}",
         )
 
 

@@ -9,7 +9,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.server.info import human
 from starling.cluster.server.context import Context
-from starling.cluster.server.overhead import overhead
+from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.footprint import TABLE_SHARE_BYTES, usage_bytes
@@ -62,7 +62,7 @@ def memory_stats(ctx: Context) -> Reply:
     accounting, usage = server.memory, server.host.usage()
     used = accounting.reported_bytes()
     active = accounting.active_bytes(used, usage.rss_bytes)
-    overheads = overhead(server)
+    overheads = Overhead(server)
     tables: dict[bytes, Reply] = {
         b"db.%d" % database.index: {
             b"overhead.hashtable.main": len(database) * TABLE_SHARE_BYTES,

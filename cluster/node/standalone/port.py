@@ -13,7 +13,6 @@ from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.handshake import KEY_BYTES, PrimaryEnd, silence_ms
 from starling.cluster.node.standalone.tunnel import Address
 from starling.cluster.node.world import Endpoint, Timer
-from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.spec.client_origin import ClientOrigin
 
 RETRY_MS: Final = 25
@@ -54,7 +53,6 @@ class StandalonePort(ABC):
     def info_fields(self, section: str) -> dict[str, str | int]:
         if section == "clients":
             return {
-                "relayed_clients": ClientCounts(self._server).relayed,
                 "relay_connections": len(self._relayed),
                 "relay_waiting_connections": len(self._waiting),
             }

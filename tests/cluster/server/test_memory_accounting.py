@@ -95,6 +95,16 @@ def test_info_reads_a_running_total_instead_of_estimating() -> None:
     assert measured.reported_bytes() == 132
 
 
+def test_info_reports_the_current_buffers_with_either_kind_of_measurement() -> None:
+    process, waiting = Process(), [0]
+    measured = MemoryAccounting(process, Clock(), [], lambda: waiting[0])
+    for is_running_total in (True, True, True, False, False):
+        waiting[0] += 100
+        process.measurement = Allocated(1100, 50_000, 7, 1 << 62, is_running_total=is_running_total)
+        measured.reported_bytes()
+        assert measured.reported_waiting_bytes() == waiting[0]
+
+
 def test_a_cached_measurement_is_reused_unless_much_is_written() -> None:
     _, process = accounting()
     now_ns = [0]

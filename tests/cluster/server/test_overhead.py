@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.replication.primary import ONLINE, Replica
-from starling.cluster.server.overhead import overhead
+from starling.cluster.server.overhead import Overhead
 from starling.cluster.session.session import SESSION_BYTES
 from starling.protocol.resp.primitives import encode_command
 from tests.support.local import NOW_MS, Local
@@ -16,7 +16,7 @@ SIZE_BYTES = 16384
 def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: Local) -> None:
     local.options.repl_backlog_size = SIZE_BYTES
     replication = local.replication
-    assert overhead(local.server).backlog == overhead(local.server).replicas == 0
+    assert Overhead(local.server).backlog == Overhead(local.server).replicas == 0
     behind, ahead = (Replica(number, "", unsent_bytes=lambda: 100) for number in (1, 2))
     for replica in (behind, ahead):
         replication.attach(replica, NOW_MS)
@@ -24,19 +24,19 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: 
     for _ in range(4):
         replication.feed_verbatim(b"x" * 10_000)
         replication.take_outgoing()
-    found = overhead(local.server)
+    found = Overhead(local.server)
     assert (found.backlog, found.replicas) == (SIZE_BYTES, 40_000 - SIZE_BYTES + 100)
     assert local.server.waiting_bytes() == found.replicas
     behind.next_offset = ahead.next_offset = replication.offset + 1
     replication.trim_backlog()
-    assert overhead(local.server).replicas == 100
+    assert Overhead(local.server).replicas == 100
 
 
 @pytest.mark.no_shadow("reads the AOF buffer")
 def test_the_total_is_the_sum_of_the_parts(local: Local) -> None:
     local.server.aof_buffer.is_open = True
     local.call("SET", "key", "value", "PX", 1000)
-    found = overhead(local.server)
+    found = Overhead(local.server)
     assert found.clients == local.session.memory_bytes() > SESSION_BYTES
     assert found.append_only == len(local.server.aof_buffer.pending) > len(encode_command([b"SET", b"key"]))
     assert found.tables > 0

@@ -9,7 +9,7 @@ from starling.cluster.node.migration.atomic.job import TRANSIENT
 from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.world import Files
 from starling.cluster.server.migration.tasks import MigrationTask
-from starling.cluster.server.overhead import overhead
+from starling.cluster.server.overhead import Overhead
 from starling.cluster.server.server import Server
 from starling.hot_path import IS_COMPILED
 
@@ -45,7 +45,7 @@ def check_memory_for(server: Server, files: Files, tasks: Iterable[MigrationTask
         used_bytes = server.memory.limited_bytes()
         free_bytes = max(maxmemory - used_bytes, 0)
         # Imported keys cannot be evicted before the hand-over, because later writes build on them.
-        own_bytes = max(min(used_bytes, maxmemory) - loaded_bytes - overhead(server).backlog, 0)
+        own_bytes = max(min(used_bytes, maxmemory) - loaded_bytes - Overhead(server).backlog, 0)
         if evictable_bytes := int(evictable_share(server) * own_bytes):
             _check_fits(growth_bytes, free_bytes + evictable_bytes, "maxmemory, even after evicting its keys")
         else:
