@@ -347,7 +347,7 @@ class WriteAcks:
     def _start_over(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
         self._stable_set = ()
-        self._written = self._client_offset = self._start_offset = self._replication.offset
+        self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
         self._started_ms = now_ms
