@@ -266,6 +266,8 @@ def test_without_a_budget_maxmemory_is_half_of_the_memory_limit(render, limit_by
         ({"resources": {"limits": {"memory": "0"}}}, []),
         # Argo CD renders the upgrade of an existing release in this way.
         ({"auth": {"existingSecret": "mine"}}, []),
+        # This may be an upgrade too, and chart 1.0 gave it half of the limit.
+        ({"auth": {"password": "mine"}}, [str(1 << 29)]),
     ],
 )
 def test_maxmemory_is_derived_only_from_a_limit_and_without_an_explicit_value(render, values, expected):
@@ -274,7 +276,7 @@ def test_maxmemory_is_derived_only_from_a_limit_and_without_an_explicit_value(re
 
 @pytest.mark.parametrize("limit_mb", [128, 256, 1024, 65536])
 def test_the_data_its_copy_and_all_buffers_fit_the_memory_limit(render, limit_mb):
-    options = options_of(render(resources={"limits": {"memory": f"{limit_mb}Mi"}}))
+    options = options_of(render(resources={"limits": {"memory": f"{limit_mb}Mi"}}, memoryBudget=True))
     data = options.maxmemory + max(options.active_defrag_ignore_bytes, options.maxmemory // 10)
     stream = options.client_output_buffer_limit["slave"][0]
     buffers = [stream, options.maxmemory_clients, options.cluster_link_sendbuf_limit]

@@ -72,7 +72,7 @@ persistence:
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 # Divides resources.limits.memory among maxmemory (under a third), copy-on-write and buffers. With null, it is on
-# for a release that this chart installs with a limit and without config.maxmemory. With false, such a release
+# for a release that `helm install` creates with a limit and without config.maxmemory. With false, such a release
 # gets half of the limit as maxmemory, and no buffer limits.
 memoryBudget: null
 

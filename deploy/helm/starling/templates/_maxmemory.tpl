@@ -7,10 +7,11 @@ The value is "budget" for a release that was installed with memoryBudget, and "y
 {{- $name := include "starling.name" . -}}
 {{- $namespace := .Release.Namespace -}}
 {{- if include "starling.memoryLimit" . | and .Release.IsInstall (kindIs "invalid" .Values.config.maxmemory) -}}
-  {{- /* To `helm template` every release is new. Its users set existingSecret, and its lookups are empty. */ -}}
-  {{- if or (not .Values.auth.existingSecret) (lookup "v1" "Secret" $namespace "") -}}
+  {{- /* To `helm template` every release is new. Its lookups are empty, and it keeps chart 1.0's defaults. */ -}}
+  {{- $seesCluster := not (empty (lookup "v1" "Secret" $namespace "")) -}}
+  {{- if or (not .Values.auth.existingSecret) $seesCluster -}}
     {{- if not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name)) -}}
-      {{- eq (toString .Values.memoryBudget) "false" | ternary "yes" "budget" -}}
+      {{- kindIs "bool" .Values.memoryBudget | ternary .Values.memoryBudget $seesCluster | ternary "budget" "yes" -}}
     {{- end -}}
   {{- end -}}
 {{- else -}}
