@@ -16,6 +16,7 @@ from starling.cluster.engine.checks import PASS, Check, Request
 from starling.cluster.scripting.scripts import ScriptError
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
+from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.client_origin import StreamState
 from starling.protocol.resp.types import NO_REPLY, ErrorReply, Reply
 
@@ -101,7 +102,8 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
 
 def mark_rejection(server: Server, session: Session, stream: StreamState, error: ErrorReply) -> ErrorReply:
     """Returns the reply to a request that was not executed. If a retry can help, halts the stream, and
-    appends the node to try and the stream's token. A script can return MOVED too, but lacks the token.
+    appends the node to try, the IDs of a blocked XREAD and the stream's token. A script can return MOVED
+    too, but lacks the token.
     """
     if not (stream.halt or error.startswith(_TEMPORARY)):
         return error
@@ -111,7 +113,8 @@ def mark_rejection(server: Server, session: Session, stream: StreamState, error:
     if server.core is not None and error.startswith((b"MOVED ", b"ASK ")):
         slot = int(error.split()[1])
         target = server.core.migrating.get(slot) or server.core.owners.id_of(slot)
-    return ErrorReply(b" ".join((error, target.encode(), stream.token)))
+    ids = session.waiting.start_ids if isinstance(session.waiting, Waiter) else ()
+    return ErrorReply(b" ".join((error, target.encode(), b",".join(ids), stream.token)))
 
 
 def _check_stream(server: Server, request: Request) -> Reply:

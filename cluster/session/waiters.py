@@ -38,7 +38,7 @@ class Waiter:
 
     `timeout_reply()` returns the reply to send at `deadline_ms`, which is a monotonic time or 0 for no
     timeout. `argv` is the blocked request, `asking` whether it followed ASKING, and `spent_ns` its execution
-    time so far.
+    time so far. `start_ids` are XREAD's IDs with `$` resolved, for a routed request that must be resent.
     """
 
     session: Session
@@ -54,6 +54,7 @@ class Waiter:
     argv: list[bytes] = field(default_factory=list, init=False)
     asking: bool = field(default=False, init=False)
     spent_ns: int = field(default=0, init=False)
+    start_ids: tuple[bytes, ...] = field(default=(), init=False)
 
 
 class Waiters:

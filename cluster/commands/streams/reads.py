@@ -18,12 +18,13 @@ from starling.cluster.commands.streams.read_requests import (
     read_request,
 )
 from starling.cluster.server.context import Context
+from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.types import LATER, NULL_ARRAY, MapReply, Reply
-from starling.protocol.stream_id import ID_MAX
+from starling.protocol.stream_id import ID_MAX, format_id
 
 _LIMITS: Final = "[MAXCOUNT maxcount:integer] [MAXSIZE maxsize:integer]"
 
@@ -100,7 +101,11 @@ def _wait(ctx: Context, request: ReadRequest, after: list[int], deadline_ms: int
         reply = _read(ctx, request, after)
         return LATER if reply is NULL_ARRAY else reply
 
-    return wait_for(ctx, request.keys, attempt, kind=Stream, deadline_ms=deadline_ms)
+    reply = wait_for(ctx, request.keys, attempt, kind=Stream, deadline_ms=deadline_ms)
+    waiter = ctx.session.waiting
+    if ctx.session.origin.stream is not None and isinstance(waiter, Waiter):
+        waiter.start_ids = tuple([b"+" if each == _LAST else format_id(each) for each in after])
+    return reply
 
 
 def _start_ids(ctx: Context, request: ReadRequest) -> list[int]:

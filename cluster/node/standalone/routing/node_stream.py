@@ -166,7 +166,10 @@ class NodeStream:
             self.scripts.clear()
 
     def _refused(self, request: Request, error: bytes) -> None:
-        reason, target, _ = error.rsplit(b" ", 2)
+        reason, target, ids, _ = error.rsplit(b" ", 3)
+        if ids:  # Evaluating XREAD's $ again would skip the entries that were added meanwhile.
+            start_ids = ids.split(b",")
+            request.argv[len(request.argv) - len(start_ids) :] = start_ids
         self.needs_resume = True
         if request.options is not None and request.options.node_id:
             request.was_refused, request.obstacle = True, reason

@@ -12,7 +12,7 @@ from typing import Final
 
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
-from starling.cluster.node.standalone.routing.request import IN_PART, Request
+from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
@@ -181,6 +181,8 @@ class Pipeline:
             # Only a long reply is passed on before its end, because it can then no longer become an error.
             if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
                 break
+            if not request.is_done and request is not self.replies.begun and is_error(request.reply):
+                break  # Only its end shows whether the request must be resent.
             if out is None:
                 out = new_buffer(min(self.replies.size_bytes, _BUFFERED_BYTES_MAX))
             if not self._take(request, out):

@@ -93,6 +93,22 @@ def test_a_planned_failover_keeps_clients_and_their_timeouts():
     assert 2000 <= old.world.now_ms() - began_ms < 2300
 
 
+def test_a_blocked_xread_misses_no_entry_when_its_slot_moves():
+    cluster = Routed()
+    (_, source, target), key, client = cluster.shards, cluster.shard_keys()[1], cluster.plain()
+    slot, new = str(key_slot(key.encode())), f"{{{key}}}new"
+    assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
+    client.call("XADD", key, "1-1", "f", "v")
+    client.send("XREAD", "BLOCK", 3000, "STREAMS", key, new, "$", "$")
+    cluster.until(lambda: source.node.server.waiters, 1000)
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
+    assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
+    assert source.call("MIGRATE", target.host, "7000", key, "0", "1000") == b"OK"
+    assert ask(cluster.plain(), f"XADD {key} 2-1 f v", f"XADD {new} 2-1 f v") == [b"2-1"] * 2
+    assert target.call("CLUSTER", "SETSLOT", slot, "NODE", target.node_id) == b"OK"
+    assert client.reply() == [[each.encode(), [[b"2-1", [b"f", b"v"]]]] for each in (key, new)]
+
+
 def test_requests_follow_a_key_by_key_move():
     cluster = Routed()
     (_, source, target), old, client = cluster.shards, cluster.shard_keys()[1], cluster.plain()
