@@ -67,6 +67,13 @@ def test_redis_py_uses_all_shards_with_tls_and_a_password(start, tmp_path, certi
 def test_requests_and_replies_in_transit_are_bounded_and_evict_nothing(start, tmp_path):
     shards = Shards(start, tmp_path)
     client, entry, (own, large, hung) = shards.client, shards.admins[0], shards.keys
+    # As with `nc -N`, the input ends while the requests are in transit.
+    client.rpush(large, "a", "b")
+    with socket.create_connection((HOST, shards.port), timeout=60) as ended:
+        ended.sendall(b"BLPOP %b 0\r\n" % large * 3 + b"PING\r\n")
+        ended.shutdown(socket.SHUT_WR)
+        assert ended.makefile("rb").read() == encode_command([large, b"a"]) + encode_command([large, b"b"])
+
     # redis-py sends all of a pipeline before it reads, and both directions exceed the socket buffers.
     pipeline = client.pipeline(transaction=False)
     for _ in range(500):

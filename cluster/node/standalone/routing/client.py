@@ -209,7 +209,11 @@ class RoutedClient:
             self.session.waiting = None
 
     def _has_given_up(self) -> bool:
-        """A blocked client is closed at once, or it could pop an element that nobody receives."""
+        """A blocked client is closed at once, or it could pop an element that nobody receives. Only the
+        key's node knows whether it is blocked, or has already popped one.
+        """
+        if self._is_open and self.session.waiting is self._dispatcher:
+            return not self._pipeline.stop_blocking()
         return self.session.waiting is not None or self._pipeline.longest_wait_ms >= _ENDED_WAIT_MS
 
     def _read_requests(self) -> None:

@@ -26,7 +26,7 @@ cdef class NodeStream:
     cdef public bint is_closed, needs_resume, has_written, has_unconfirmed_writes
     cdef public set scripts
     cdef bytearray out
-    cdef bint _is_accepted
+    cdef bint _is_accepted, _has_ended
     cdef bytes _token
     cdef Replies _replies
     cdef list _sent

@@ -33,7 +33,7 @@ class Replies:
         self.begun: Request | None = None
         """The request of whose reply the client has been sent a part."""
         self.is_truncated = False
-        """Whether the rest of that reply is lost."""
+        """Whether the rest of that reply is lost, or a node has dropped a blocked request after end()."""
 
     def add(self, request: Request, piece: bytes) -> None:
         request.reply.append(piece)
@@ -64,7 +64,7 @@ class NodeStream:
 
     def __init__(self, node_id: str, token: bytes, replies: Replies) -> None:
         self.node_id = node_id
-        self.is_closed = self._is_accepted = False
+        self.is_closed = self._is_accepted = self._has_ended = False
         self.needs_resume = True
         self.has_written = self.has_unconfirmed_writes = False
         """Whether any write was sent, and any since the last successful WAIT."""
@@ -122,6 +122,11 @@ class NodeStream:
                 self.link.write(piece)
         else:
             self.link.write(out)
+
+    def end(self) -> None:
+        """Sends no more requests. The node closes the stream after its reply, or at once if it blocks."""
+        self.is_closed = self._has_ended = True
+        self.link.end()
 
     # Called by the tunnel
 
@@ -187,7 +192,7 @@ class NodeStream:
                 self._replies.give_back(
                     request, b"MASTERDOWN The key's node does not accept this node's tunnel"
                 )
-            elif request is self._replies.begun:
+            elif request is self._replies.begun or self._has_ended:
                 self._replies.is_truncated = True
             else:
                 self._replies.fail(request, LOST)

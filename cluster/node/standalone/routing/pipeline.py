@@ -192,6 +192,13 @@ class Pipeline:
             self._request_bytes -= request.size_bytes
         return out
 
+    def stop_blocking(self) -> bool:
+        """Makes the node drop the oldest request if it blocks. Returns whether a reply can still come."""
+        request = self._pending[0]
+        if request.is_sent:
+            self.streams[request.node_id].end()
+        return request.is_sent or request.is_done
+
     def _take(self, request: Request, out: bytearray) -> bool:
         """Moves a reply to `out`, and returns whether that was all of it."""
         taken = 0
