@@ -70,6 +70,7 @@ class Pipeline:
             stream.link.abort()
         self.streams.clear()
         self._pending.clear()
+        self.count = 0
 
     # Sending
 
