@@ -53,6 +53,7 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
     name = session.user.encode(errors="surrogateescape")
     user = server.users.get(name)
     flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
+    flags += b"D" * (user is not None and not user.enabled) + b"E" * session.no_evict
     return [name, flags, b"%d" % session.protocol, session.name, session.lib_name, session.lib_version]
 
 
@@ -85,7 +86,7 @@ def cache_script(server: Server, text: bytes) -> None:
 
 def _resume(server: Server, session: Session, stream: StreamState, fields: list[bytes]) -> None:
     stream.token, name, flags, protocol, session.name, session.lib_name, session.lib_version = fields[:7]
-    session.protocol, session.no_touch = int(protocol), b"T" in flags
+    session.protocol, session.no_touch, session.no_evict = int(protocol), b"T" in flags, b"E" in flags
     session.logged_in = session.authenticated = True
     stream.slots, user, is_login = 0, server.users.get(name), name != stream.user
     if user is None or (is_login and user.needs_password and b"P" not in flags):
@@ -93,6 +94,8 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
             b"NOPERM This user is missing or needs a password on the key's node. Define it on all nodes, as "
             b"ACL SETUSER does on standalone-port"
         )
+    elif is_login and not user.enabled and b"D" not in flags:
+        stream.halt = b"NOPERM This user is disabled on the key's node"
     elif not stream.user and server.is_protected() and not stream.is_local:
         stream.halt = b"DENIED The key's node is in protected mode. Set a password, or protected-mode no"
     else:

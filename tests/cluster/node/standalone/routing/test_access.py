@@ -1,0 +1,40 @@
+"""Tests for who can reach a shard's keys through a tunnel."""
+
+import hmac
+
+import pytest
+
+from starling.protocol.gossip.envelope import RELAY_LINK
+from tests.cluster.node.standalone.routing.cluster import Routed, ask
+from tests.cluster.node.standalone.test_port import BUS, Client
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    return Routed()
+
+
+def test_a_node_without_the_port_does_not_accept_an_empty_relay_key():
+    cluster = Routed(standalone_port="0")
+    stranger = Client(cluster, cluster.shards[0], BUS)
+    stranger.link.write(RELAY_LINK)
+    cluster.until(lambda: stranger.data, 1000)
+    stranger.link.write(hmac.digest(b"", b"starling relay " + stranger.data, "sha256"))
+    cluster.until(lambda: stranger.is_closed, 1000)
+
+
+def test_an_owner_refuses_a_user_that_only_it_has_disabled(cluster):
+    (entry, owner, _), key, client = cluster.shards, cluster.shard_keys()[1], cluster.plain()
+    for host, state in ((entry, "on"), (owner, "off")):
+        assert host.call("ACL", "SETUSER", "local", state, "nopass", "~*", "+@all") == b"OK"
+    assert b"disabled" in ask(client, "AUTH local any", f"SET {key} 1")[1]
+    # As in Redis, a login outlasts the disabling of its user.
+    entry.call("ACL", "SETUSER", "local", "off")
+    assert client.call("EXISTS", key) == 0
+
+
+def test_owners_spare_a_client_with_no_evict(cluster):
+    ask(cluster.plain(), "CLIENT SETNAME kept", "CLIENT NO-EVICT ON", "EXISTS a b c")
+    assert all(b"name=kept" in host.call("CLIENT", "LIST", "FLAGS", "e") for host in cluster.shards)
