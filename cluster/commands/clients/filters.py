@@ -61,10 +61,17 @@ class ClientFilter:
         found: Iterable[Session] = filter(None, map(sessions.get, self.ids or sessions))
         if ctx.session.origin.is_sentinel:
             found = (session for session in found if session.origin.is_sentinel)
+        elif ctx.session.origin.stream is not None:
+            # All nodes get this request, so each covers the other clients that have connected to it.
+            found = (each for each in found if each.origin.stream is None and not _is_same(each, ctx.session))
         for predicate in self.predicates.values():
             found = filter(predicate, found)
         skipped = ctx.session if self.skips_me else None
         return [session for session in found if session is not skipped and not _is_duplicate(session)]
+
+
+def _is_same(one: Session, other: Session) -> bool:
+    return (one.address, one.local_address) == (other.address, other.local_address)
 
 
 def _is_duplicate(session: Session) -> bool:

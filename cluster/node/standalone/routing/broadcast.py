@@ -80,6 +80,11 @@ def on_all_nodes(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Procedure
     return min(parts, key=lambda part: (part.was_refused, part.reply[0].startswith(b"-NOTBUSY"))).reply
 
 
+def kill_user(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
+    """CLIENT KILL USER revokes access, so it must reach the clients of every entry node."""
+    return on_all_nodes(tunnels, argv, _sum)
+
+
 def on_all_primaries(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Procedure:
     parts = [for_node(peer.node_id, argv) for peer in tunnels.core.members.primaries]
     parts = parts or [Request(argv, NO_KEYS, writes=False)]

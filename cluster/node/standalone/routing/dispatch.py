@@ -80,6 +80,8 @@ class Dispatcher:
         if name in ("wait", "waitaof"):
             self._blocks = True
             return broadcast.wait(tunnels, self._pipeline, argv)
+        if name == "client|kill" and len(argv) == 4 and argv[2].lower() == b"user":
+            return broadcast.kill_user(tunnels, argv)
         if name in ON_ALL_KEYS:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
