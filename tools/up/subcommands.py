@@ -44,6 +44,7 @@ from starling.tools.up.resize_state import delete_resize_state, read_resize_stat
 from starling.tools.up.signals import interrupted_once
 from starling.tools.up.unsharded import (
     REPLICAS_MIN,
+    SETTLE_MS,
     choose_ports,
     first_options,
     is_unsharded,
@@ -224,7 +225,8 @@ def _with_one_address(
         raise AdminError(
             f"{name} needs a self-managing cluster: use --option cluster-shards={layout.primaries}"
         )
-    return shape_directives(layout.primaries, layout.replicas) | given
+    # The port's CONFIG SET, ACL SETUSER and FUNCTION LOAD wait until a new cluster has settled.
+    return shape_directives(layout.primaries, layout.replicas) | {"cluster-settle-ms": str(SETTLE_MS)} | given
 
 
 def _with_whole_shape(given: dict[str, str], layout: Layout) -> dict[str, str]:

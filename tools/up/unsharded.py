@@ -17,7 +17,7 @@ from starling.tools.up.ports import BUS_OFFSET, LAST, require_unused
 REPLICAS_MIN = 2
 """With fewer, the survivors of a failure are no majority."""
 _FIRST_PORTS = (6379, 26379)
-_SETTLE_MS = 500
+SETTLE_MS = 500
 
 
 class PlainPorts(NamedTuple):
@@ -72,7 +72,7 @@ def first_options(
         "cluster-unsharded": "yes",
         "cluster-seeds": " ".join(map(show, addresses)),
         "cluster-replicas": str(len(addresses) - 1),
-        "cluster-settle-ms": str(_SETTLE_MS),
+        "cluster-settle-ms": str(SETTLE_MS),
         **choose_ports([port for _, port in addresses], port_names(tls=tls), given, report),
     }
 

@@ -66,10 +66,11 @@ def test_contradictions_are_refused(up, layouts, kept, args, message):
 
 def test_the_url_reaches_all_shards_and_a_new_node_gets_the_port_after_a_restart(tmp_path, run):
     folder, standalone = ("--dir", tmp_path / "c"), free_port(4)
-    given = ("--port", free_port(4), *options(standalone_port=standalone, cluster_settle_ms=100))
+    given = ("--port", free_port(4), *options(standalone_port=standalone))
     output = run("up", "--detach", *folder, "--one-address", "--replicas", 0, *given)
     with redis.Redis.from_url(url_in(output)) as client:
         assert client.mset({"a": 1, "b": 2, "c": 3})
+        assert client.config_set("standalone-split-transactions", "yes")
     run("down", *folder)
     run("up", "--detach", *folder, "--primaries", 4)
     with redis.Redis(HOST, standalone + 3) as client:
