@@ -216,7 +216,10 @@ class RdbPersistence:
         needed = max([each.index + 1 for each in self._server.databases if len(each)], default=1)
         if needed > 1 and self._server.core is not None:
             aux[DATABASES_FIELD] = b"%d" % needed
-        aux |= self._own_aux() if aof_seed is None else {SEED_FIELD: b"%d" % aof_seed}
+        if aof_seed is not None:
+            aux[SEED_FIELD] = b"%d" % aof_seed
+        elif parts == RDB_PARTS:  # A filtered snapshot is not the data at any offset.
+            aux |= self._own_aux()
         aux[b"aof-base"] = b"0" if aof_seed is None else b"1"
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version

@@ -85,3 +85,14 @@ def test_retained_files_make_way_on_a_full_disk(request_):
     cluster.run(500)
     assert primary.call("INCR", "n") == 2
     assert ("dump.rdb" in disk.contents) == request_.endswith("SAVE")
+
+
+def test_a_snapshot_of_only_the_functions_needs_a_full_sync():
+    cluster, (primary, replica) = standalone(2)
+    primary.call("SET", "k", "1")
+    replicate(cluster, replica, primary)
+    replica.crash()
+    put_files(replica, {"dump.rdb": b"".join(primary.node.rdb.snapshot(parts=frozenset({"functions"})))})
+    replica.start()
+    replicate(cluster, replica, primary)
+    assert replica.call("GET", "k") == b"1"
