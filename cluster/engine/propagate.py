@@ -71,7 +71,7 @@ class Propagation:
     ) -> None:
         """Queues an executed command or, unless None, its handler's replacements (SREM for SPOP)."""
         if self.targets != _AOF | _REPLICAS:
-            self._replication.unpropagated_changes += 1
+            self._replication.note_unpropagated_change()
         targets = self._wanted(targets, self.targets)
         if not targets:
             return

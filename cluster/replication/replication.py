@@ -511,6 +511,11 @@ class Replication:
         if self.primary is not None and (evicts or not options.replica_read_only):
             self.may_differ = True
 
+    def note_unpropagated_change(self) -> None:
+        """A rewrite brings such a change into the AOF, but only a full sync makes the copies equal."""
+        self.unpropagated_changes += 1
+        self.may_differ = True
+
     def promote(self, now_ms: int) -> None:
         """Makes this node a primary, under a new replication ID that continues the old primary's history."""
         if self.primary is None:
@@ -647,6 +652,8 @@ class Replication:
         """Takes a new ID and clears `master_replid2`, so that every replica's next PSYNC is a full sync."""
         self._record_ancestor()
         self.id, self.earlier_ids = new_id(self._rng), ()
+        self.may_differ = False  # No other copy has this history.
+        self.note_settings()
 
     def forget_history(self) -> None:
         """Takes a new replication ID and forgets all earlier ones. Called when the data was discarded by

@@ -139,7 +139,7 @@ def _populate(ctx: Context, args: Sequence[bytes]) -> Reply:
     count = positive(args[0])
     prefix = args[1] if len(args) > 1 else b"key"
     size = positive(args[2]) if len(args) > 2 else 0
-    ctx.server.replication.unpropagated_changes += 1
+    ctx.server.replication.note_unpropagated_change()
     for number in range(count):
         key = b"%b:%d" % (prefix, number)
         if ctx.db.peek(key) is None:

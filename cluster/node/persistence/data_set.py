@@ -218,7 +218,8 @@ class DataSet:
             return DISCARDED
         if saves and (failure := host.rdb.write()):
             return failure
-        host.replication.unpropagated_changes += not saves
+        if not saves:
+            host.replication.note_unpropagated_change()
         if saves and host.engine.is_mid_request():
             host.engine.after_request(host.rdb.write)  # This file has only a part of the transaction.
         alive_at_ms = host.world.unix_ms() if host.server.databases[0].deletes_expired else 0

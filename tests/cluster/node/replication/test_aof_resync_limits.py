@@ -96,3 +96,28 @@ def test_a_snapshot_of_only_the_functions_needs_a_full_sync():
     replica.start()
     replicate(cluster, replica, primary)
     assert replica.call("GET", "k") == b"1"
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(
+    "change",
+    [
+        ("DEBUG", "POPULATE", "1"),
+        ("DEBUG", "RELOAD", "NOSAVE"),
+        ("EVAL", "redis.set_repl(redis.REPL_AOF) redis.call('INCR', 'n')", "0"),
+    ],
+)
+def test_an_unpropagated_change_needs_a_full_sync(change, restarts):
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
+    replicate(cluster, replica, primary)
+    primary.call("SET", "k", "1")
+    cluster.run(100)
+    replica.call("REPLICAOF", "NO", "ONE")
+    replica.call(*change)
+    replica.call("BGREWRITEAOF")
+    cluster.run(500)
+    if restarts:
+        replica.crash()
+        replica.start()
+    replicate(cluster, replica, primary)
+    assert replica.call("KEYS", "*") == [b"k"]
