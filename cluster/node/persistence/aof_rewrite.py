@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
+from zlib import crc32
 
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT
@@ -122,6 +123,13 @@ class AofRewriter:
         self._folder.delete_history()
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
+
+    def _begin_increment(self) -> int:
+        """Returns the seed of the checksum. A new AOF gets its own, so that no other base file fits it."""
+        aof = self._aof
+        if aof.state != ON:
+            aof.annotations.crc = crc32(self._server.replication.history().encode(), aof.annotations.crc)
+        return aof.annotations.crc if aof.state == OFF else aof.begin_increment()
 
     def _base(self, seed: int, count: Callable[[int], None] = lambda _: None) -> Iterable[bytes]:
         if self._options.aof_use_rdb_preamble:
@@ -242,7 +250,7 @@ class AofRewriter:
 
         try:
             self._folder.make()
-            seed = 0 if self._aof.state == OFF else self._aof.begin_increment()
+            seed = self._begin_increment()
             self.count += 1
             child = self._world.fork_save(
                 self._folder.path(base.name), lambda: self._base(seed, progress.count), ended, progress

@@ -121,3 +121,19 @@ def test_an_unpropagated_change_needs_a_full_sync(change, restarts):
         replica.start()
     replicate(cluster, replica, primary)
     assert replica.call("KEYS", "*") == [b"k"]
+
+
+@pytest.mark.parametrize("rewrite", ["BGREWRITEAOF", "CONFIG SET appendonly yes"])
+def test_the_base_file_of_another_node_needs_a_full_sync(rewrite):
+    cluster, (primary, replica) = standalone(2, appendonly="yes")
+    replicate(cluster, replica, primary)
+    elsewhere, (source,) = standalone(1)
+    source.call("SET", "restored", "1")
+    source.call(*rewrite.split())
+    elsewhere.run(500)
+    primary.crash()
+    base = "appendonlydir/appendonly.aof.1.base.rdb"
+    primary.disk.contents[base] = source.disk.contents[base]
+    primary.start()
+    cluster.run(3000)
+    assert replica.call("GET", "restored") == b"1"
