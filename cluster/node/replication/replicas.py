@@ -230,7 +230,14 @@ class ReplicaLinks:
         """Sends the pending replication stream to each replica."""
         if self._write_acks.wants_acks():
             self._replication.ask_for_acks()
-        self._replication.take_outgoing()
+        try:
+            self._replication.take_outgoing()
+        except MemoryError:
+            # The backlog now lacks bytes that the offset counts, so replicas would get a wrong stream.
+            try:
+                self._host.log("warning", "Out of memory propagating a write. Exiting.")
+            finally:
+                self._host.world.abort(1)
         if self._channels:
             self._feed_all()
         self._clients.stream_flushed()

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from starling.cluster.node.runtime.errors import LOG_INTERVAL_MS
+from starling.hot_path import IS_COMPILED
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.nodes.cluster import NoReplyError
 from starling.tools.sim.nodes.injection import injected
@@ -218,6 +219,19 @@ def test_a_node_exits_if_it_has_no_memory_to_propagate_an_executed_write():
 
     _cluster, primary, _replica = synced_pair(appendonly="yes")
     primary.node.replication.on_outgoing = no_memory
+    with pytest.raises(NoReplyError):
+        primary.call("SET", "key", "value")
+    assert primary.world.exit_code == 1
+    assert "Out of memory propagating a write" in primary.world.lines[-1]
+
+
+@pytest.mark.skipif(IS_COMPILED, reason="a compiled class cannot be patched")
+def test_a_primary_exits_if_its_backlog_misses_a_write():
+    def no_memory(_data):
+        raise injected(MemoryError())
+
+    _cluster, primary, _replica = synced_pair()
+    primary.node.replication.backlog.append = no_memory
     with pytest.raises(NoReplyError):
         primary.call("SET", "key", "value")
     assert primary.world.exit_code == 1
