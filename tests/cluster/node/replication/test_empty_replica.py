@@ -3,6 +3,7 @@
 import pytest
 
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
+from starling.tools.sim.nodes.world import SimWorld
 from tests.cluster.node.replication.shard import Shard
 
 
@@ -14,10 +15,15 @@ def test_it_denies_no_key_until_the_backlog_arrives(acks, monkeypatch):
     replica.call("SAVE")
     cluster.write()
     with monkeypatch.context() as patch:
-        received = PrimaryConnection.received
-        patch.setattr(
-            PrimaryConnection, "received", lambda self, data: received(self, data.partition(b"*")[0])
-        )
+        connect = SimWorld.connect
+
+        def without_stream(world, host, port, endpoint, **options):
+            if isinstance(endpoint, PrimaryConnection):
+                received = endpoint.received
+                endpoint.received = lambda data: received(data.partition(b"*")[0])
+            connect(world, host, port, endpoint, **options)
+
+        patch.setattr(SimWorld, "connect", without_stream)
         cluster.restart(replica)
         cluster.until(lambda: replica.node.replication.link_up, 3000)
         cluster.run(300)
