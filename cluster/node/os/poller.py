@@ -193,12 +193,10 @@ class Poller:
             return  # A lone client sends nothing until it has its reply.
         ends_ns = self._clock.stopwatch_ns() + _GATHER_NS
         while self.cycle_bytes < _CYCLE_BYTES_MAX and self._returns_ns and not self._readable:
-            more = self._readiness.wait(0)
-            if not more:
-                return
+            before_bytes, more = self.cycle_bytes, self._readiness.wait(0)
             ready += more
             self._serve(more)
-            if self._clock.stopwatch_ns() > ends_ns:
+            if self.cycle_bytes == before_bytes or self._clock.stopwatch_ns() > ends_ns:
                 return
 
     def _report(self, error: Exception) -> None:
