@@ -305,7 +305,10 @@ class Replication:
             self._append(data)
         else:
             self.offset += len(data)
-            self.backlog.append(data)
+            try:
+                self.backlog.append(data)
+            except MemoryError:  # The backlog must have no gap, and no replica is reading it.
+                self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
             self.trim_backlog()
 
     def _feed_command(self, data: bytes) -> None:

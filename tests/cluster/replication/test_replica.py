@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import random
 from typing import TypeVar
+from unittest.mock import Mock
+
+import pytest
 
 from starling.cluster.replication.replica import (
     AckDue,
@@ -20,6 +23,7 @@ from starling.cluster.replication.replica import (
 )
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
+from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.primitives import encode_command
 
 HISTORY = "a" * 40
@@ -283,3 +287,13 @@ def test_a_failed_full_sync_keeps_the_id_and_offset() -> None:
     link.machine.full_sync_failed("at 0: wrong signature")
     assert link.take()[-1] == Hangup()
     assert (link.replication.id, link.replication.offset) == (own, 0)
+
+
+@pytest.mark.skipif(IS_COMPILED, reason="the compiled backlog cannot be patched")
+def test_a_backlog_without_memory_starts_again_instead_of_leaving_a_gap(monkeypatch):
+    link = Link().online()
+    monkeypatch.setattr(link.replication.backlog, "append", Mock(side_effect=MemoryError))
+    assert only(link.receive(SET), Apply) == [Apply([[b"SET", b"k", b"v"]])]
+    link.receive(SET)
+    assert not link.replication.backlog.covers(101)
+    assert link.replication.backlog.since(101 + len(SET)) == SET
