@@ -50,6 +50,11 @@ class PubSub:
         return len(self._shard_channels)
 
     @property
+    def patterns(self) -> Iterator[bytes]:
+        """The patterns that have at least one subscriber."""
+        return iter(self._patterns)
+
+    @property
     def pattern_count(self) -> int:
         """The number of patterns that have at least one subscriber."""
         return len(self._patterns)

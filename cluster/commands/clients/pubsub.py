@@ -135,6 +135,8 @@ def pubsub_numsub(ctx: Context, *channels: bytes) -> Reply:
 @command("PUBSUB NUMPAT", group="pubsub", since="2.8.0", flags=INSPECT_FLAGS)
 def pubsub_numpat(ctx: Context) -> Reply:
     """Counts the patterns that have subscribers."""
+    if ctx.session.origin.stream is not None:
+        return [*ctx.server.pubsub.patterns]  # The entry node counts the distinct ones of all nodes.
     return ctx.server.pubsub.pattern_count
 
 

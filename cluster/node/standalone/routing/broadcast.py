@@ -40,6 +40,10 @@ def _union(_argv: list[bytes], replies: list[Pieces]) -> Pieces:
     return to_pieces(list(dict.fromkeys(name for reply in replies for name in decode(reply))))
 
 
+def _count_distinct(_argv: list[bytes], replies: list[Pieces]) -> Pieces:
+    return to_pieces(len({name for reply in replies for name in decode(reply)}))
+
+
 def _sum_by_name(_argv: list[bytes], replies: list[Pieces]) -> Pieces:
     columns = enumerate(zip(*map(decode, replies), strict=True))
     return to_pieces([sum(column) if index % 2 else column[0] for index, column in columns])
@@ -57,7 +61,7 @@ ON_ALL_NODES: Final[dict[str, Merge]] = {
     "pubsub|shardchannels": _union,
     "pubsub|numsub": _sum_by_name,
     "pubsub|shardnumsub": _sum_by_name,
-    "pubsub|numpat": _sum,
+    "pubsub|numpat": _count_distinct,
     "slowlog|get": _newest,
     "slowlog|len": _sum,
 }

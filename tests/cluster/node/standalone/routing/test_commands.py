@@ -182,3 +182,11 @@ def test_each_node_shows_the_real_client_once(cluster, client):
         assert info_fields(host.call("INFO", "commandstats"))["cmdstat_strlen"].startswith("calls=1,")
     logged = [each[4:] for each in client.call("SLOWLOG", "GET", -1) if each[3][0] == b"STRLEN"]
     assert logged == [[client.address, b"web"]] * 3
+
+
+def test_numpat_counts_a_pattern_once():
+    cluster = Routed()
+    for host in cluster.hosts:
+        cluster.plain(host).call("PSUBSCRIBE", "common*", host.host)
+    assert cluster.plain().call("PUBSUB", "NUMPAT") == 4
+    assert cluster.plain().call("EVAL", "return redis.call('PUBSUB', 'NUMPAT')", 0) == 2
