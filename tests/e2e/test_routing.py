@@ -74,6 +74,13 @@ def test_requests_and_replies_in_transit_are_bounded_and_evict_nothing(start, tm
         ended.shutdown(socket.SHUT_WR)
         assert ended.makefile("rb").read() == encode_command([large, b"a"]) + encode_command([large, b"b"])
 
+    # Closing with an unread reply resets the connection.
+    with socket.create_connection((HOST, shards.port), timeout=60) as gone:
+        gone.sendall(b"CLIENT SETNAME gone\r\n" + b"INCR %b\r\n" % large * 1000 + b"BLPOP none 0\r\n")
+        gone.recv(1)
+    until("the client's end", lambda: all(each["name"] != "gone" for each in entry.client_list()), 60)
+    assert client.getdel(large) == b"1000"
+
     # redis-py sends all of a pipeline before it reads, and both directions exceed the socket buffers.
     pipeline = client.pipeline(transaction=False)
     for _ in range(500):

@@ -7,6 +7,7 @@ cannot overtake SET. It then passes through the engine, which checks it and offe
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
@@ -80,6 +81,8 @@ class RoutedClient:
         self._timer: Timer | None = None
         self._timer_ms = self._recheck_ms = 0
         self._is_open = self._is_paused = self._is_buffering = self._has_ended = False
+        self._is_gone = False
+        """Whether the socket has failed. As on one server, the requests that were read still run."""
         self._is_idle = True
         """Whether all input has been parsed and taken."""
         self._is_plain = True
@@ -123,6 +126,10 @@ class RoutedClient:
         self.run()
 
     def closed(self, reason: str) -> None:
+        if reason and self._is_open and self.session.authenticated:
+            self._is_gone = True
+            self.peer_closed()
+            return
         self._stop()
         self._connection.closed(reason)
         if self in self._shared.connected:
@@ -348,6 +355,8 @@ class RoutedClient:
             self._shared.buffering.pop(self, None)
             self._unread.clear()
             self._reader, self._next = RequestReader(), None
+            if self._is_gone:
+                self._world.call_at(self._world.now_ms(), partial(self.closed, ""))
 
     def _wake_at(self, when_ms: int) -> None:
         if self._timer is not None:
