@@ -80,7 +80,7 @@ class Dispatcher:
         if name in ("wait", "waitaof"):
             self._blocks = True
             return broadcast.wait(tunnels, self._pipeline, argv)
-        if name == "client|kill" and len(argv) == 4 and argv[2].lower() == b"user":
+        if name == "client|kill" and broadcast.is_for_user(argv):
             return broadcast.kill_user(tunnels, argv)
         if name in ON_ALL_KEYS:
             return ON_ALL_KEYS[name](tunnels, argv)

@@ -35,16 +35,18 @@ def test_an_owner_refuses_a_user_that_only_it_has_disabled(cluster):
     assert client.call("EXISTS", key) == 0
 
 
-def test_client_kill_user_covers_all_entry_nodes(cluster):
+@pytest.mark.parametrize("filters", [(), ("SKIPME", "yes", "TYPE", "normal")])
+def test_client_kill_user_covers_all_entry_nodes(cluster, filters):
     bystander = cluster.plain()
     assert ask(bystander, "ACL SETUSER app on >pw ~* +@all") == [b"OK"]
     caller, *others = clients = [cluster.plain(host) for host in cluster.hosts * 2]
     for client in clients:
         assert ask(client, "AUTH app pw", "EXISTS a b c") == [b"OK", 0]
-    assert caller.call("CLIENT", "KILL", "USER", "app") == 5
+    assert caller.call("CLIENT", "KILL", *filters, "USER", "app") == 5
     cluster.until(lambda: all(each.is_closed for each in others), 1000)
     assert [each.call("EXISTS", "a", "b", "c") for each in (caller, bystander)] == [0, 0]
     assert caller.call("CLIENT", "KILL", "USER", "none") == b"ERR No such user 'none'"
+    caller.call("QUIT")
 
 
 def test_owners_spare_a_client_with_no_evict(cluster):
