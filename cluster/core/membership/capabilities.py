@@ -141,6 +141,8 @@ class CapabilityExchange:
             self.forget(source.node_id)
         if source.capabilities is None or message.number & AFTER_START:
             self._ask(source, self._env.now_ms, is_urgent=True)
+        elif source.relay_key is None and source.node_id not in self._queries:
+            self._ask(source, self._env.now_ms)  # A fellow founder, whose standalone ports are still unknown.
 
     def receive_answer(self, source: Peer, message: RumorAcks) -> None:
         query = self._queries.get(source.node_id)

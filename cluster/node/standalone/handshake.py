@@ -123,7 +123,7 @@ class PrimaryEnd(TunnelEnd):
 
     def __init__(self, world: World, key: bytes, accept: Accept) -> None:
         super().__init__(world, _PROOF_BYTES, lambda: None)
-        self._key = key
+        self.key = key
         self._accept = accept
         self._nonce = world.secret(_NONCE_BYTES)
 
@@ -131,5 +131,5 @@ class PrimaryEnd(TunnelEnd):
         return self._nonce
 
     def _answered(self, link: Link, message: bytes) -> Tunnel | None:
-        is_member = hmac.compare_digest(message, _proof(self._key, self._nonce))
+        is_member = hmac.compare_digest(message, _proof(self.key, self._nonce))
         return Tunnel(self._world, link, self._accept) if is_member else None

@@ -118,9 +118,11 @@ class StandalonePort(ABC):
         pending = [end for end in self._incoming if end.tunnel is None]
         if len(pending) >= _HANDSHAKES_MAX:
             pending[0].abort()
-        key = self._core.settings.relay_key
-        self._incoming.append(PrimaryEnd(self.world, key, partial(self._accept_stream, key)))
+        self._incoming.append(self._new_end(self._core.settings.relay_key))
         return self._incoming[-1]
+
+    def _new_end(self, key: bytes) -> PrimaryEnd:
+        return PrimaryEnd(self.world, key, partial(self._accept_stream, key))
 
     def _accept_stream(self, proven_key: bytes, by_tls: bool, path: tuple[Address, ...]) -> Endpoint | None:
         self._revoke_removed_members()

@@ -44,9 +44,9 @@ _RECHECK_MS: Final = 2
 _HEADER_BYTES: Final = 9
 
 Address = tuple[str, int]
-Accept = Callable[[bool, tuple[Address, ...]], Endpoint | None]
+Accept = Callable[[bool, tuple[Address, ...]], Endpoint | bytes | None]
 """Returns the handler for a relayed client, given whether that uses TLS, and the addresses of the client and
-the relay. None makes it try again later.
+the relay. None makes it try again later. So does an error, which is sent as DATA without any CREDIT.
 """
 
 
@@ -165,7 +165,9 @@ class Tunnel:
             return
         peer = parts[0], int(parts[1])
         endpoint = self._accept(parts[4] == "1", (peer, self.link.peer_address))
-        if endpoint is None:
+        if endpoint is None or isinstance(endpoint, bytes):
+            if endpoint:
+                self.send(stream_id, endpoint)
             self.signal(stream_id, ABORT)
             return
         stream = Stream(self, stream_id, peer, (parts[2], int(parts[3])), endpoint)

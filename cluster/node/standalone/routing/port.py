@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
-from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
 from starling.cluster.node.standalone.routing.client import RoutedClient, RoutedClients
+from starling.cluster.node.standalone.routing.handshake import OwnerEnd, accepted_hashes
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import Address
 from starling.cluster.node.world import Endpoint
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.client_origin import ClientOrigin, StreamState
+
+_CATCHING_UP: Final = b"LOADING A node is catching up with the cluster's passwords"
+_NO_PASSWORD: Final = (
+    b"NOPERM This node knows no password of the key's node. Give all nodes the same, as CONFIG SET and "
+    b"ACL SETUSER do on standalone-port"
+)
 
 
 class RoutingPort(StandalonePort):
@@ -56,6 +64,7 @@ class RoutingPort(StandalonePort):
     def tick(self) -> None:
         super().tick()
         self._tunnels.ping()
+        self._check_entry_nodes()
         is_isolated = not self._core.voters.can_reach_majority()
         for client in list(self._routed.connected):
             client.tick()
@@ -87,10 +96,37 @@ class RoutingPort(StandalonePort):
     # As an owner
 
     def accept_tunnel(self) -> Endpoint | None:
-        if not self._core.management.is_managed:
+        is_used = any(peer.standalone_ports.for_writes(by_tls=False) for peer in self._core.peers.values())
+        if not (is_used and self._core.management.is_managed):
             return None
         self._need_key()
         return super().accept_tunnel()
+
+    def _new_end(self, key: bytes) -> OwnerEnd:
+        return OwnerEnd(self.world, key, self._accept_routed)
+
+    def _accept_routed(
+        self, end: OwnerEnd, by_tls: bool, path: tuple[Address, ...]
+    ) -> Endpoint | bytes | None:
+        if not end.is_trusted:
+            accepted = accepted_hashes(self._server, self._core)
+            if accepted is None:
+                return _CATCHING_UP
+            if not end.proves(accepted):
+                self.world.call_at(self.world.now_ms() + RETRY_MS, end.abort)  # Its next one has new proofs.
+                return _NO_PASSWORD
+            end.is_trusted = True
+        return self._accept_stream(end.key, by_tls, path)
+
+    def _check_entry_nodes(self) -> None:
+        """Closes the tunnels of removed members. After a password is retired, new streams need new proofs."""
+        ends = [end for end in self._incoming if isinstance(end, OwnerEnd) and end.is_trusted]
+        accepted = accepted_hashes(self._server, self._core) if ends else None
+        for end in ends:
+            if end.node_id not in self._core.peers:
+                end.abort()
+            elif accepted and end.key == self._core.settings.relay_key and not end.proves(accepted):
+                self.reauthenticate()
 
     def _connection_for(
         self, by_tls: bool, path: tuple[Address, ...], *, is_loopback: bool = False

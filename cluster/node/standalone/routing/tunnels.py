@@ -8,6 +8,7 @@ from typing import Final
 from starling.cluster.core.core import Core
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.handshake import RelayEnd, Route, silence_ms
+from starling.cluster.node.standalone.routing.handshake import EntryEnd
 from starling.cluster.node.standalone.routing.loopback import Loopback
 from starling.cluster.node.standalone.tunnel import PING, Accept, Tunnel
 from starling.protocol.gossip.capabilities import Capability
@@ -68,7 +69,7 @@ class Tunnels:
         end, opened_ms = self._current.get(node_id, (None, 0))
         reason, now_ms = end.reason if end is not None else "", self.world.now_ms()
         if end is None or end.route != route or (end.is_closed and now_ms >= opened_ms + _RECONNECT_MS):
-            end = RelayEnd(self.world, route, silence_ms(options), lambda: None)
+            end = EntryEnd(self.world, route, silence_ms(options), self.server, self.core)
             self._current[node_id], self._ends[end] = (end, now_ms), node_id
         if end.tunnel is None or end.is_closed:
             return b"MASTERDOWN %b does not accept a tunnel: %b" % (address, (reason or "no answer").encode())

@@ -1,10 +1,9 @@
 """Tests for who can reach a shard's keys through a tunnel."""
 
-import hmac
-
 import pytest
 
 from starling.protocol.gossip.envelope import RELAY_LINK
+from tests.cluster.node.simulated import restart
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
 from tests.cluster.node.standalone.test_port import BUS, Client
 
@@ -16,13 +15,66 @@ def cluster():
     return Routed()
 
 
-def test_a_node_without_the_port_does_not_accept_an_empty_relay_key():
+def test_a_cluster_without_the_port_accepts_no_tunnel():
     cluster = Routed(standalone_port="0")
     stranger = Client(cluster, cluster.shards[0], BUS)
     stranger.link.write(RELAY_LINK)
-    cluster.until(lambda: stranger.data, 1000)
-    stranger.link.write(hmac.digest(b"", b"starling relay " + stranger.data, "sha256"))
     cluster.until(lambda: stranger.is_closed, 1000)
+    assert not (stranger.data or cluster.shards[0].core.settings.relay_key)
+
+
+def test_only_one_founder_needs_the_port():
+    class OnePort(Routed):
+        def new_node(self, host):
+            if host.host != "10.0.0.1":
+                host.settings["standalone_port"] = "0"
+            return super().new_node(host)
+
+    assert OnePort().plain().call("EXISTS", "a", "b", "c") == 0
+
+
+@pytest.mark.parametrize("has_tunnel", [False, True])
+def test_an_entry_node_must_know_a_password_of_the_owner(has_tunnel):
+    cluster = Routed()
+    (entry, owner, _), key = cluster.shards, cluster.shard_keys()[1]
+    if has_tunnel:
+        assert cluster.plain().call("GET", key) is None
+    admin, relay_key = cluster.client(entry.host), owner.core.settings.relay_key
+    admin.call("CONFIG", "SET", "requirepass", "mine")
+    owner.call("CONFIG", "SET", "requirepass", "theirs")
+    cluster.until(lambda: not has_tunnel or owner.core.settings.relay_key != relay_key, 2000)
+    client = cluster.plain()
+    _, *errors = ask(client, "AUTH mine", f"INCR {key}", "CLIENT KILL USER default TYPE pubsub")
+    assert all(b"knows no password" in each for each in errors)
+    admin.call("CONFIG", "SET", "masterauth", "theirs")
+    assert client.call("INCR", key) == 1
+
+
+def test_new_passwords_disturb_no_client():
+    cluster = Routed()
+    clients = [cluster.plain()]
+    for password in ("one", "two"):
+        assert clients[0].call("CONFIG", "SET", "requirepass", password) == b"OK"
+        for host in cluster.hosts * 2:
+            clients.append(cluster.plain(host))
+            assert clients[-1].call("AUTH", password) == b"OK"
+            assert {each.call("EXISTS", "a", "b", "c") for each in clients} == {0}
+            cluster.run(300)
+    restart(cluster.shards[1], requirepass="three")
+    assert ask(cluster.plain(), "AUTH two", "EXISTS a b c") == [b"OK", 0]
+
+
+def test_a_removed_member_loses_its_streams():
+    cluster = Routed(4)
+    (spare,) = set(cluster.hosts) - set(cluster.shards)
+    owner, key = cluster.shards[1], cluster.shard_keys()[1]
+    removed, kept = (cluster.plain(host).send("BLPOP", key, 0) for host in (spare, cluster.shards[0]))
+    cluster.until(lambda: len(owner.node.server.waiters) == 2, 1000)
+    assert owner.call("CLUSTER", "FORGET", spare.node_id) == b"OK"
+    cluster.until(lambda: len(owner.node.server.waiters) == 1, 2000)
+    owner.call("RPUSH", key, "x")
+    assert kept.reply() == [key.encode(), b"x"]
+    assert removed.reply().startswith(b"MASTERDOWN")
 
 
 def test_an_owner_refuses_a_user_that_only_it_has_disabled(cluster):
