@@ -78,7 +78,7 @@ def test_listings_and_flushes_cover_all_shards(client):
         ("CLIENT TRACKING ON", b"cluster client"),
         ("SSUBSCRIBE c", b"Use SUBSCRIBE"),
         ("PSUBSCRIBE __keyspace@0__:*", b"own port"),
-        ("SELECT 1", b"not allowed"),
+        ("SELECT 1", b"Use database 0"),
         ("(route) multi", b"unknown command"),
         ("EVAL redis.call('SET','a',1) 0", b"declared keys"),
         ("EVAL redis.call('SET','b',1) 1 f", b"declared keys"),
