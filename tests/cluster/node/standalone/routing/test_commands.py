@@ -190,3 +190,10 @@ def test_numpat_counts_a_pattern_once():
         cluster.plain(host).call("PSUBSCRIBE", "common*", host.host)
     assert cluster.plain().call("PUBSUB", "NUMPAT") == 4
     assert cluster.plain().call("EVAL", "return redis.call('PUBSUB', 'NUMPAT')", 0) == 2
+
+
+def test_resetstat_covers_the_primary_that_info_describes(cluster):
+    for host in cluster.hosts:
+        client = cluster.plain(host)
+        ask(client, "MGET {a}none {b}none {c}none", "CONFIG RESETSTAT")
+        assert client.info()["keyspace_misses"] == "0"
