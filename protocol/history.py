@@ -14,6 +14,7 @@ from starling.protocol.position import Ancestors, Position, parse_position
 
 OFFER_CAPABILITY: Final = b"history:"
 """Starts the `REPLCONF capa` argument with an Offer. Other servers and earlier releases ignore it."""
+_FROM_AOF: Final = b"aof:"
 
 
 class Offer(NamedTuple):
@@ -21,9 +22,12 @@ class Offer(NamedTuple):
 
     history: Position
     data_offset: int
+    is_from_aof: bool = False
+    """The replica has not caught up since it loaded its AOF, after which Redis would need a full sync."""
 
     def encode(self) -> bytes:
-        return b"%b%d/%b" % (OFFER_CAPABILITY, self.data_offset, self.history.encode())
+        source = _FROM_AOF if self.is_from_aof else b""
+        return b"%b%b%d/%b" % (OFFER_CAPABILITY, source, self.data_offset, self.history.encode())
 
     def common_offset(self, other: Position) -> int:
         """Returns the offset up to which the two streams are equal, or -1."""
@@ -33,8 +37,11 @@ class Offer(NamedTuple):
 
 
 def parse_offer(text: bytes) -> Offer | None:
-    digits, _, history = text.removeprefix(OFFER_CAPABILITY).partition(b"/")
-    return Offer(parse_position(history), int(digits)) if digits.isdigit() and len(digits) < 19 else None
+    head, _, history = text.removeprefix(OFFER_CAPABILITY).partition(b"/")
+    digits = head.removeprefix(_FROM_AOF)
+    if not digits.isdigit() or len(digits) >= 19:
+        return None
+    return Offer(parse_position(history), int(digits), head != digits)
 
 
 def up_to(ancestors: Ancestors, offset: int) -> Ancestors:

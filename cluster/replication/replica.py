@@ -402,7 +402,9 @@ class PrimaryLink:
         if self._replication.node_id:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
         if self._replication.backlog is not None and not self._replication.may_differ:
-            capabilities.append(Offer(self._replication.history(), self._replication.data_offset).encode())
+            is_from_aof = self._replication.is_behind and options.appendonly
+            offer = Offer(self._replication.history(), self._replication.data_offset, is_from_aof)
+            capabilities.append(offer.encode())
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.

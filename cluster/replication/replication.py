@@ -377,7 +377,7 @@ class Replication:
 
         The caller must first call take_outgoing(), so that the backlog contains the latest writes.
         """
-        common = self._common_offset(replica.offer, requested_id, requested_offset)
+        common = -1 if self.may_differ else self._common_offset(replica.offer, requested_id, requested_offset)
         if common >= 0:
             requested_id, requested_offset = self.id, common + 1
         reason = self._full_sync_reason(replica, requested_id, requested_offset)
@@ -439,6 +439,8 @@ class Replication:
     def _full_sync_reason(self, replica: Replica, requested_id: str, requested_offset: int) -> str:
         if requested_id == "?":
             return f"Full resync requested by replica {replica.address}"
+        if self.may_differ and replica.offer is not None and replica.offer.is_from_aof:
+            return "Partial resynchronization not accepted: My data may have changes that were not replicated"
         requested_id = requested_id.lower()
         if requested_id != self.id and requested_id != self.id2:
             return (

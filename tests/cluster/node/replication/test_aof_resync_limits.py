@@ -137,3 +137,15 @@ def test_the_base_file_of_another_node_needs_a_full_sync(rewrite):
     primary.start()
     cluster.run(3000)
     assert replica.call("GET", "restored") == b"1"
+
+
+@pytest.mark.parametrize("starts_as_replica", [False, True])
+def test_a_restart_brings_the_primarys_unpropagated_change(starts_as_replica, monkeypatch):
+    cluster, (primary, replica) = standalone(2, appendonly="yes")
+    replicate(cluster, replica, primary)
+    primary.call("EVAL", "redis.set_repl(redis.REPL_AOF) redis.call('INCR', 'n')", "0")
+    replica.crash()
+    monkeypatch.setattr(type(primary.node.data_set), "_starts_as_replica", lambda _: starts_as_replica)
+    replica.start()
+    replicate(cluster, replica, primary)
+    assert replica.call("GET", "n") == b"1"
