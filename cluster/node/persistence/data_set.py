@@ -209,6 +209,7 @@ class DataSet:
             failure = "Can't load the AOF, because it does not have all writes yet"
             host.log("warning", failure)
             return failure
+        host.replication.note_unpropagated_change()  # The files may be outdated or edited.
         return self._load_blocking(self._aof_loader.load())
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:

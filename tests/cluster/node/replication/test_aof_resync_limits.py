@@ -149,3 +149,15 @@ def test_a_restart_brings_the_primarys_unpropagated_change(starts_as_replica, mo
     replica.start()
     replicate(cluster, replica, primary)
     assert replica.call("GET", "n") == b"1"
+
+
+def test_loading_an_outdated_aof_needs_a_full_sync():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
+    replicate(cluster, replica, primary)
+    replica.call("CONFIG", "SET", "appendonly", "no")
+    primary.call("SET", "k", "1")
+    cluster.run(100)
+    replica.call("DEBUG", "LOADAOF")
+    replica.call("REPLICAOF", "NO", "ONE")
+    replicate(cluster, replica, primary)
+    assert replica.call("GET", "k") == b"1"
