@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Generator, Iterable, Iterator
 from itertools import chain
+from zlib import crc32
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
@@ -37,6 +38,7 @@ from starling.protocol.rdb.versions import MAGICS
 
 PART_BYTES = 256 * 1024
 _SECTOR_BYTES = 512
+_RDB_CHECKSUM_BYTES = 8
 
 
 class Truncated(Exception):
@@ -59,7 +61,7 @@ class AofLoader:
         self._engine = engine
         self._folder = folder
         self._finished_files_bytes = 0
-        self.has_loaded = False
+        self.has_loaded = self._has_unchecked_rdb = False
         self.position = Position()
         """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
         contain later writes as well.
@@ -75,7 +77,7 @@ class AofLoader:
         Afterwards `has_loaded` says whether there were any files. On LoadError the databases are left empty.
         """
         started_ms = self._world.now_ms()
-        self.has_loaded = False
+        self.has_loaded = self._has_unchecked_rdb = False
         self.position = Position()
         self._finished_files_bytes = self.crc = 0
         try:
@@ -110,7 +112,9 @@ class AofLoader:
         file = self._folder.manifest.increments[-1]
         path = self._folder.path(file.name)
         trailer = read_trailer(self._files, path, self._folder.size_bytes(file))
-        if trailer is None:
+        if self._has_unchecked_rdb:
+            self._log("notice", "Without rdbchecksum, the AOF's base file allows no partial resync.")
+        elif trailer is None:
             self._log("notice", "The AOF does not end with a checksum, so it allows no partial resync.")
         elif crc_after(trailer.checksum) != self.crc:
             self._log(
@@ -177,7 +181,10 @@ class AofLoader:
         # A snapshot that was renamed to an AOF has no annotations, but records its own position.
         self.position = parse_position(loader.aux.get(AUX_FIELD, b""))
         seed = parse_integer(loader.aux.get(SEED_FIELD, b""))
-        self.crc = (loader.offset if seed is None else seed) & 0xFFFFFFFF
+        path, end = self._folder.path(file.name), loader.offset
+        checksum = self._files.read_range(path, end - _RDB_CHECKSUM_BYTES, end)
+        self._has_unchecked_rdb |= not (self._server.verifies_checksums and any(checksum))
+        self.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
         self._log("notice", "RDB is base AOF")
         rest = loader.rest()
         if rest:

@@ -161,3 +161,15 @@ def test_loading_an_outdated_aof_needs_a_full_sync():
     replica.call("REPLICAOF", "NO", "ONE")
     replicate(cluster, replica, primary)
     assert replica.call("GET", "k") == b"1"
+
+
+def test_a_base_file_without_a_checksum_needs_a_full_sync():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", rdbchecksum="no")
+    primary.call("SET", "k", "hello")
+    replicate(cluster, replica, primary)
+    replica.crash()
+    put_files(replica, {name: data.replace(b"hello", b"jello") for name, data in data_files(replica).items()})
+    replica.start()
+    assert replica.call("GET", "k") == b"jello"
+    replicate(cluster, replica, primary)
+    assert replica.call("GET", "k") == b"hello"
