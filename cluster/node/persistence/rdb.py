@@ -101,9 +101,12 @@ class RdbPersistence:
         return self._child is not None or self.is_rewriting()
 
     def has_memory_for_child(self) -> bool:
-        """False if a child runs, and the cgroup's limit has no room for it and another to copy all data."""
-        has_child = self.children.is_running or self._world.has_child()
-        return not has_child or self.has_free_memory(2 * self._server.memory.used_bytes())
+        """False if a child runs, and the cgroup's limit has no room for it and another to copy all data.
+
+        The children of slot migrations and data checks do not count. A bandwidth limit can keep one running
+        for hours, and writes may be refused until a replica has synced.
+        """
+        return not self.children.is_running or self.has_free_memory(2 * self._server.memory.used_bytes())
 
     def when_idle(self, call: Callable[[], None]) -> None:
         """Calls `call` from the cron once no background save or AOF rewrite is running."""

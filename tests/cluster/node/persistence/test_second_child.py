@@ -3,6 +3,7 @@
 import pytest
 
 from tests.cluster.node.migration.atomic.test_memory import MB, limit_cgroup
+from tests.cluster.node.migration.moving import OTHER_SLOT, Moving
 from tests.cluster.node.simulated import logged, standalone
 
 
@@ -20,10 +21,25 @@ def test_a_full_sync_waits_for_a_rewrite(free_bytes, waits):
 def test_a_save_point_waits_for_another_child(monkeypatch):
     cluster, (host,) = standalone(1)
     limit_cgroup(host, MB, MB)
-    monkeypatch.setattr(host.world, "has_child", lambda: True)
+    monkeypatch.setattr(type(host.node.rdb.children), "is_running", True)
     host.call("CONFIG", "SET", "save", "1 1")
     host.call("SET", "k", "v")
     cluster.simulation.run_for(3000)
     assert not logged(host, "Saving...")
     monkeypatch.undo()
     cluster.until(lambda: logged(host, "Saving..."), 200)
+
+
+@pytest.mark.slow
+def test_a_slow_migration_delays_no_full_sync_or_save(monkeypatch):
+    moving = Moving(1, replicas=1)
+    moving.start_slowly()
+    source = moving.source
+    limit_cgroup(source, MB, MB)
+    monkeypatch.setattr(source.world, "has_child", lambda: True)  # A real child lasts as long as its output.
+    source.call("DEBUG", "CHANGE-REPL-ID")
+    source.call("CLIENT", "KILL", "TYPE", "replica")
+    moving.configure(source, "save", "1 1")
+    moving.cluster.run(4000)
+    assert source.call("SET", OTHER_SLOT, "v") == b"OK"
+    moving.cluster.until(lambda: logged(source, "Saving..."), 2000)
