@@ -15,9 +15,8 @@ from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.reply_scanner import ReplyScanner
 from starling.protocol.resp.writer import encode
 
-LOST: Final = (
-    b"MASTERDOWN The connection to the key's node was lost during the request. It may have been applied."
-)
+LOST: Final = b"ERR The connection to the key's node was lost during the request. It may have been applied."
+"""Clients take codes such as MASTERDOWN and LOADING to mean "not executed", and send the request again."""
 _SCRIPTS_MAX: Final = 100
 
 
