@@ -2,8 +2,8 @@
 
 Each member lists its edits in an internal entry of its own, so no bus message has to carry them.
 
-Sharing an edit outdates no later edit of the members. Of `requirepass` and the `default` line, only the one
-that gave the new password can have a later one. A node that could not date a value lists it once another
+Sharing an edit outdates no later edit of the members. An unloaded password in the `default` line counts as
+later only if that line gave the shared one. A node that could not date a value lists it once another
 member does. A member whose line overrides its edited `requirepass` lists that with a `~`, so that members
 without such a line can share it. While a member is down, an edit is not shared if the files have a later one,
 which that member may return with.

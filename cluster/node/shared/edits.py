@@ -18,11 +18,14 @@ all parts. The first change of a user starts from its author's definition, so it
 if the node's files have the author's by then, or if a command has replaced it on that node or on the author.
 If that command was saved and the line edited afterwards, the edit stays.
 Of `requirepass` and the `default` line, it outdates the one that the other overrides.
+
+Sharing the passwords of that line does not make them newer: an edit of `requirepass` stays if it was written
+after the node had loaded them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Final
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
@@ -108,8 +111,9 @@ class EditTracker:
         overwritten = self._file.overwritten.pop(_name(key, part), {})
         if " ".join(items) in overwritten:
             self._saved_users.get(key, {}).pop(part, None)
+        line = self._loaded_line() if key == REQUIREPASS and self._file.was_readable else ()
         if items == shared.get(part) or not version:
-            return Dated(items, version)
+            return Dated(items, version, replaces=() if version else line)
         if overwritten.get(" ".join(items), version) != version:
             # Config management may have undone a save. Not even ACL LOAD lets that restore a login.
             adds_login = part != Part.VALUE and items != _OFF and not set(items) <= set(shared.get(part, ()))
@@ -125,7 +129,31 @@ class EditTracker:
         is_old &= bool(items) or (NO_PASSWORDS in replaced and not last)
         if is_old or (Part.ABSENT in shared and not is_seen):
             return Dated(items, is_certain=is_seen)
-        return Dated(items, version, retired=sorted(retired), replaces=shared.get(part, ()))
+        return Dated(items, version, retired=sorted(retired), replaces=line or shared.get(part, ()))
+
+    def _loaded_line(self) -> Sequence[str]:
+        """Returns the passwords of the default user's loaded line, unless the shared ones are later."""
+        dates, version = self._file.loaded.get(DEFAULT_USER, {}), version_of(self._content, DEFAULT_USER)
+        if not _has_passwords(dates) or version not in (0, (line := dates[Part.PASSWORDS]).version):
+            return ()
+        return [each for each in line.fingerprints if each not in line.retired]
+
+    def _requirepass_after(self, new: Fingerprints) -> list[Dated]:
+        """Returns the edits of requirepass that were written while the loaded line had these passwords."""
+        shared = _shared(self._content, REQUIREPASS).get(Part.PASSWORDS, ())
+        return [
+            each
+            for dates in (self._file.loaded, self._file.written)
+            for each in dates.get(REQUIREPASS, {}).values()
+            if [] != each.replaces == new.get(Part.PASSWORDS) and each.fingerprints[0] not in shared
+        ]
+
+    def _note_line(self, old: Mapping[Part, Dated], new: Fingerprints) -> None:
+        """A line that goes back to the passwords which requirepass has replaced is the later one again."""
+        if old.get(Part.PASSWORDS, Dated([])).fingerprints != new.get(Part.PASSWORDS):
+            earlier = self._requirepass_after(new)
+            for dates in (self._file.loaded.get(REQUIREPASS, {}), self._file.written.get(REQUIREPASS, {})):
+                dates |= {part: each._replace(replaces=()) for part, each in dates.items() if each in earlier}
 
     # At the start
 
@@ -252,15 +280,12 @@ class EditTracker:
         return {part: each for part, each in written if each.version == version and each != loaded.get(part)}
 
     def written_after(self, key: Key, adopted: Fingerprints) -> list[Dated]:
-        """Returns the unloaded edits that outlast an edit which all members have loaded.
-
-        Passwords have two sources, and only the order within one source is known.
-        """
+        """Returns the edits that are known to follow an edit which all members have loaded."""
         found, new = self.unloaded(key), adopted.get(Part.PASSWORDS, [])
         loaded = self._file.loaded.get(key, {}).get(Part.PASSWORDS, Dated([]))
         if new != _shared(self._content, key).get(Part.PASSWORDS) and set(new) - set(loaded.fingerprints):
             found.pop(Part.PASSWORDS, None)
-        return [*found.values()]
+        return [*found.values(), *(self._requirepass_after(adopted) if key == REQUIREPASS else ())]
 
     def overridden(self, key: Key, current: Fingerprints) -> set[Part]:
         """Returns the parts of an unshared user in which a command has replaced the configuration."""
@@ -296,7 +321,8 @@ class EditTracker:
         saved = self._saved_users.get(DEFAULT_USER, {}).get(Part.PASSWORDS, _NOPASS)
         is_shared |= _NOPASS != saved == new.get(Part.PASSWORDS)
         if key == REQUIREPASS and has_line and is_shared:
-            found.append(self._file.written.get(key, {}))
+            if self.unloaded(key).get(Part.PASSWORDS) not in self._requirepass_after(new):
+                found.append(self._file.written.get(key, {}))
             current = new
         dates = (each[Part.PASSWORDS] for each in found if Part.PASSWORDS in each)
         return [each for each in dates if each.fingerprints != current.get(Part.PASSWORDS)]
@@ -320,6 +346,9 @@ class EditTracker:
 
     def load_users(self, stated: Mapping[Key, Fingerprints]) -> None:
         """Takes the users of ACL LOAD, for which a removed line is an edit too."""
+        if DEFAULT_USER in stated:
+            self.read_files()  # An earlier edit of requirepass must not seem to follow this line.
+            self._note_line(self._file.loaded.get(DEFAULT_USER, {}), stated[DEFAULT_USER])
         file, self.configuration = self._file, None
         self._saved_users = {}
         self._see(stated)
@@ -366,6 +395,7 @@ class EditTracker:
                 del written[key]
         if Kind.USER in kinds:
             self._note_saved_users()
+            self._note_line(before.get(DEFAULT_USER, {}), self._stated.get(DEFAULT_USER, {}))
         return [key for key, value in changed.items() if self._load_saved(key, value, self._stated.get(key))]
 
     def _note_saved_users(self) -> None:

@@ -32,7 +32,10 @@ class Dated(NamedTuple):
     retired: Sequence[str] = ()
     needs_acl_load: bool = False
     replaces: Sequence[str] = ()
-    """The shared part before the edit, to which the configuration can be rolled back."""
+    """The shared part before the edit, to which the configuration can be rolled back.
+
+    For requirepass, the passwords of the default user's loaded line count as shared already.
+    """
 
 
 Dates: TypeAlias = dict[Key, dict[Part, Dated]]

@@ -251,8 +251,8 @@ class Precedence:
             if content.get(*replaced_key(each)).value != whole:
                 draft.written[replaced_key(each)] = whole
             later = self.tracker.written_after(each, new) if ADOPTED in draft.written else []
-            own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
-            own += self.file.loaded.get(each, {}).items()
+            for dates in (self.file.written, self.file.loaded):
+                own += [pair for pair in dates.get(each, {}).items() if pair[1] not in later]
             shadowed = self.tracker.shadowed(each, fingerprints(key, in_force), new)
             # A password that the edited line has too is the next one, not a replaced one.
             line = self.tracker.unloaded(DEFAULT_USER).get(Part.PASSWORDS, Dated([]))

@@ -289,3 +289,36 @@ def test_the_first_shared_change_keeps_an_edit_that_follows_a_saved_command(name
     assert cluster.valid(name) == ["CD"] * 3
     cluster.roll(how)
     assert cluster.valid(name) == [valid] * 3
+
+
+@pytest.mark.parametrize(("before", "after", "how"), [("A", "on >B +@all", "crash"), ("B", None, "clean")])
+def test_the_first_shared_change_keeps_a_requirepass_that_follows_the_line(before, after, how):
+    cluster = Configured("requirepass A", "user default on >A +@all")
+    cluster.edit("requirepass ", "B")
+    cluster.edit("user default ", f"on >{before} +@all")
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.edit("user default ", after)
+    cluster.roll(how)
+    assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("wait_ms", [0, 3000])
+def test_a_line_that_becomes_shared_keeps_a_requirepass_that_follows_it(wait_ms):
+    cluster = with_two_files()
+    cluster.rotate("B")
+    load_default(cluster, ">C")
+    cluster.edit("", "D", "pw")
+    cluster.run(wait_ms)
+    cluster.roll("crash")
+    assert cluster.valid() == ["D"] * 3
+
+
+def test_a_line_that_is_rolled_back_outdates_the_requirepass_in_between():
+    cluster = with_two_files()
+    load_default(cluster, ">A")
+    cluster.edit("", "B", "pw")
+    load_default(cluster, ">B")
+    load_default(cluster, ">A")
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["A"] * 3
