@@ -198,10 +198,10 @@ class Precedence:
             unsure = [part for part, each in dates.items() if not each.is_certain]
             if not unsure or (own := self.own.get(key)) is None or not version_of(content, key):
                 continue
-            if key == REQUIREPASS and _has_new_password(
-                content, self._merged(content, DEFAULT_USER, only_certain=False)
-            ):
-                continue
+            if key == REQUIREPASS:
+                line = self._merged(content, DEFAULT_USER, only_certain=False)
+                if _has_new_password(content, line) and credentials(line) != [password_rule(own)]:
+                    continue
             if key[0] != Kind.USER:
                 yield key, own
                 continue

@@ -282,6 +282,8 @@ def play(steps):
     "steps",
     [
         "start False False default, fail_over, rotate_node_by_node, edit_password, restart 0 crash",
+        "start True True timeout, rotate_node_by_node, edit_password, restart 1 crash, save 1 True, "
+        "edit_password, restrict 0, restart_node_by_node",
         "write_down default, rotate_node_by_node, restart_node_by_node",
         "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load None",
         "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load None",
