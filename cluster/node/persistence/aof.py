@@ -278,8 +278,9 @@ class AofWriter:
         began_ns = self._server.clock.stopwatch_ns()
         try:
             self.annotations.append()
-            if self._next is not None and self._next.fed_bytes < aof_buffer.fed_bytes:
-                self._write_next(self._next)
+            increment = self._next  # In compiled code, only this reference outlasts drop_increment().
+            if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
+                self._write_next(increment)
             file.write(aof_buffer.pending)
         except RESOURCE_ERRORS as error:
             self._write_failed(error)

@@ -299,8 +299,9 @@ class Transfer:
 
     def replied(self, reply: object) -> None:
         """Records the reply to the next AUTH, SELECT or RESTORE, and finishes after the last one."""
-        if self._probe_replies is not None:
-            self._probe_replied(self._probe_replies, reply)
+        replies = self._probe_replies  # In compiled code, only this reference outlasts the probe.
+        if replies is not None:
+            self._probe_replied(replies, reply)
             return
         if not self._awaited and self._awaits_fsync:
             # An error means that the target has no AOF, or that the user may not run WAITAOF.

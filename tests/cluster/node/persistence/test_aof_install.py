@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.persistence.aof import _NextIncrement
 from tests.cluster.node.persistence.writer import Writer
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
@@ -88,3 +89,21 @@ def test_files_without_a_manifest_are_neither_replayed_nor_overwritten():
     before = dict(writer.disk.contents)
     assert [writer.restarted_count(), writer.restarted_count()] == [0, 0]
     assert {name: writer.disk.contents[name] for name in before} == before
+
+
+def test_a_failed_write_to_the_next_file_fails_only_the_rewrite(monkeypatch):
+    writer, bystanders = rewriting_slowly(), []
+    aof = writer.single.node.aof
+    drop = aof.drop_increment
+
+    def drop_and_reuse_the_memory():
+        drop()
+        bystanders.append(_NextIncrement(None, -1))
+
+    monkeypatch.setattr(aof, "drop_increment", drop_and_reuse_the_memory)
+    writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)
+    writer.write()
+    assert [each.fed_bytes for each in bystanders] == [-1]
+    writer.write_until(writer.is_idle)
+    assert b"aof_last_bgrewrite_status:err" in writer.raw.send(b"INFO persistence\r\n", wait_ms=5)
+    assert writer.restarted_count() == writer.count
