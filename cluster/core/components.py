@@ -195,7 +195,7 @@ class Components:
         self.slot_claims = SlotClaims(
             outbox, members, slot_map, epochs, self.slots, self.config_epoch, self.grants
         )
-        self.slot_failover = SlotFailover(outbox, members, slot_map, self.slots, self.roles)
+        self.slot_failover = SlotFailover(outbox, members, slot_map, replication, self.slots, self.roles)
         grants = EpochGrants(
             env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
             self.reelection,

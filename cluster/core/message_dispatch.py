@@ -112,6 +112,7 @@ class MessageDispatch:
                 self._to.voter.receive_request(peer, message)
             case bus.Vote():
                 self._to.candidate.receive_vote(peer, self._to.autopilot.screened(message))
+                self._to.slot_failover.receive_vote(message)
                 self._to.reelection.receive_vote(peer, message)
             case bus.InSync():
                 self._to.candidate.receive_record(peer, message)

@@ -519,7 +519,8 @@ class Vote(Message):
     - `voted_out` lists the primaries that the voter has voted to replace. They may no longer be primaries, so
       a majority that counts this vote must not count theirs.
     - `open_votes` names the candidates behind the vote fences in `records`, as far as the voter knows them.
-    - `shard_record` is the one of `records` by which the voter has judged the candidate.
+    - `shard_record` is the one of `records` by which the voter has judged the candidate. In a re-election
+      it is that of a successor which has left the shard, if there is one.
 
     In a self-managing cluster, the winner likewise inherits the voter's `coordinator_term` and
     `coordinator_record`.

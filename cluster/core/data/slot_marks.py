@@ -22,6 +22,15 @@ class Marks:
         self.migrating: Final[Mapping[int, str]] = self._migrating
         self.importing: Final[Mapping[int, str]] = self._importing
         self._accepted = 0
+        self._stray: set[int] = set()
+
+    @property
+    def has_stray_keys(self) -> bool:
+        """Whether an importing slot has keys that this node loaded, or kept when it lost the slot."""
+        return not self._stray.isdisjoint(self._importing)
+
+    def note_stray_keys(self, slots: Iterable[int]) -> None:
+        self._stray = self._importing.keys() & {*self._stray, *slots}
 
     @property
     def accepted(self) -> int:
@@ -50,10 +59,12 @@ class Marks:
         for marks, slots in ((self._migrating, migrating), (self._importing, importing)):
             for slot in slots:
                 marks.pop(slot, None)
+                self._stray.discard(slot)
 
     def close_all(self) -> None:
         self._migrating.clear()
         self._importing.clear()
+        self._stray.clear()
         self._accepted = 0
 
     def node_ids(self) -> set[str]:

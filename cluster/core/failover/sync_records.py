@@ -125,6 +125,12 @@ class SyncRecords:
         has_left = author is None or not self._members.same_shard(author, primary)
         return has_left and not primary.claims and record.config_epoch > primary.config_epoch
 
+    def of_departed_successor(self, primary: Peer) -> SyncRecord | None:
+        """Returns the last record of a shard that has dissolved since `primary` was replaced, or None."""
+        shard_id = self._members.shard_id(primary)
+        ours = (each for each in self._of_other_primaries(primary) if each.shard_id == shard_id)
+        return max((each for each in ours if self._has_dissolved(primary, each)), key=recency, default=None)
+
     def _is_ahead(self, record: SyncRecord) -> bool:
         """Returns whether a list of in-sync replicas has a greater config epoch than the last one that we
         know for the list's author.

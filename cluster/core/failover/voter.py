@@ -203,6 +203,10 @@ class Voter:
         if version or source.supports(Capability.EXTENSIBLE):
             primary = self._primary_to_replace(source)
             record = self._records.about(primary) if primary is not None else None
+            if primary is source and (last := self._records.of_departed_successor(source)):
+                record = last
+                if successor := self._members.get(last.primary_id):
+                    self._outbox.send_claim(source, successor)
             vote = replace(
                 vote,
                 open_votes=self._votes.open_votes(),

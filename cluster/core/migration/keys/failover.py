@@ -20,7 +20,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import StillMigrating
+from starling.protocol.gossip.messages import StillMigrating, Vote
 
 
 @dataclass(eq=False, repr=False)
@@ -28,6 +28,7 @@ class SlotFailover:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
+    _replication: parts.Replication
     _slots: Slots
     _roles: Roles
 
@@ -104,6 +105,24 @@ class SlotFailover:
         if peer.node_id == self._predecessor_id:
             self._adopt(peer)
         self._redirect_marks()
+
+    def receive_vote(self, vote: Vote) -> None:
+        """Follows a successor that gave all our slots away and joined another shard while we were absent.
+
+        No claim shows that failover any more, so we have kept our keys as if they were the only copy. But a
+        replaced primary acknowledges no write until it is re-elected, and those votes carry the successor's
+        in-sync record. It proves that our keys are outdated: `fix` would bring deleted ones back.
+        """
+        me, members = self._me, self._members
+        if me.is_replica or me.claims or me.owned or not self._slot_map.marks.has_stray_keys:
+            return
+        record = vote.shard_record
+        if record is None or record.config_epoch <= me.config_epoch:
+            return
+        successor = members.get(record.primary_id)
+        had_our_writes = record.primary_id in self._replication.last_in_sync
+        if successor and had_our_writes and (primary := members.current_primary(successor)).owned:
+            self._roles.replicate_successor(primary, same_data=members.same_shard(primary, me))
 
     def _adopt(self, predecessor: Peer) -> None:
         """Takes the slots that our former primary still owns. It gained them just before we replaced it, so

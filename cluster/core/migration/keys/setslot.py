@@ -158,5 +158,6 @@ class SetslotCommands:
                     "Setting it to importing state.",
                 )
                 self._changed()
+        slot_map.marks.note_stray_keys(command.slots)
         if unassigned:
             self._slots.claim(slotset.from_slots(unassigned))
