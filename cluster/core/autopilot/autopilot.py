@@ -267,6 +267,11 @@ class Autopilot:
         return self._me.node_id if self.is_coordinator else self._reporter.coordinator_id
 
     @property
+    def is_forwarding_change(self) -> bool:
+        """Whether an administrator's change awaits the coordinator's answer. Its client may be gone."""
+        return bool(self._changes.pending)
+
+    @property
     def is_coordinator(self) -> bool:
         return self._coordinator is not None
 

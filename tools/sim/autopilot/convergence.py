@@ -99,6 +99,8 @@ class Convergence:
                 or machine.core.management.config != core.management.config
             ):
                 return f"{machine.name} has another status than the coordinator"
+            if machine.core.autopilot.is_forwarding_change:
+                return f"{machine.name} still forwards a change to the coordinator"
         if core.autopilot.record.step is not None:
             return "a step is open"
         if (

@@ -12,8 +12,8 @@ from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
-from starling.protocol.gossip.autopilot_state import StepKind
-from starling.tools.sim.autopilot.run import try_autopilot
+from starling.protocol.gossip.autopilot_state import Shape, StepKind
+from starling.tools.sim.autopilot.run import _Run, try_autopilot
 from starling.tools.sim.history.kinds import select
 
 
@@ -109,3 +109,20 @@ def test_a_deleted_user_is_found_when_a_restarted_node_trusts_its_file(monkeypat
 def test_a_record_whose_shared_state_only_the_coordinator_has_is_found(monkeypatch):
     monkeypatch.setattr(Editor, "_check_staged", lambda _self, _statuses: True)
     assert is_violated("shared-versions", "shared", unsharded=True)
+
+
+@pytest.mark.slow
+def test_a_change_that_outlives_its_client_is_awaited(monkeypatch):
+    recover = _Run._recover
+
+    def recover_with_a_forwarded_change(run):
+        run._settle()
+        state = run._state
+        member = next(each for each in state.running() if each is not state.coordinator())
+        wanted = run._administrator.wanted = Shape(1, 2 if state.config().shape.replicas == 4 else 4)
+        state.cluster.send(member.host, "CLUSTER", "SHAPE", "SET", "REPLICAS", str(wanted.replicas))
+        state.cluster.until(lambda: member.core.autopilot.is_forwarding_change, 1000)
+        recover(run)
+
+    monkeypatch.setattr(_Run, "_recover", recover_with_a_forwarded_change)
+    assert try_autopilot(3, select(["kill-tool"]), duration_ms=100, unsharded=True).reason == ""
