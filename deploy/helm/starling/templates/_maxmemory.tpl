@@ -8,7 +8,12 @@ The value is "budget" for a release that was installed with memoryBudget, and "y
 {{- $namespace := .Release.Namespace -}}
 {{- if include "starling.memoryLimit" . | and .Release.IsInstall (kindIs "invalid" .Values.config.maxmemory) -}}
   {{- /* To `helm template` every release is new. Its lookups are empty, and it keeps chart 1.0's defaults. */ -}}
-  {{- $seesCluster := not (empty (lookup "v1" "Secret" $namespace "")) -}}
+  {{- $seesCluster := false -}}
+  {{- if or .Values.auth.existingSecret (not (kindIs "bool" .Values.memoryBudget)) -}}
+    {{- /* RBAC may forbid the list. Only a namespace that is yet to be created lacks this ConfigMap. */ -}}
+    {{- $found := or (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (lookup "v1" "Secret" $namespace "") -}}
+    {{- $seesCluster = not (empty $found) -}}
+  {{- end -}}
   {{- if or (not .Values.auth.existingSecret) $seesCluster -}}
     {{- if not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name)) -}}
       {{- kindIs "bool" .Values.memoryBudget | ternary .Values.memoryBudget $seesCluster | ternary "budget" "yes" -}}
