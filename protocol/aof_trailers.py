@@ -31,9 +31,8 @@ SEED_FIELD: Final = b"aof-checksum-seed"
 SEED_LINE: Final = re.compile(rb"#SEED:([0-9a-f]{8})\r\n\Z")
 """Ends a base file of commands. XOR with the CRC of those gives the initial value."""
 TRAILER: Final = re.compile(
-    rb"#SUM:(N) (N) (N) (N) ([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+))? ([0-9a-f]{8})\r\n".replace(
-        b"N", rb"\d{1,18}"
-    )
+    rb"#SUM:(N) (N) (N) (N) ([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+) ([^ #]+))?"
+    rb" (?P<crc>[0-9a-f]{8})\r\n".replace(b"N", rb"\d{1,18}")
 )
 _DELTA: Final = b"#DELTA:"
 _DELTA_LINE_BYTES: Final = 1000
@@ -49,20 +48,22 @@ class FileLink(NamedTuple):
 
 class Checkpoint(NamedTuple):
     """`distance` is the number of bytes since the previous checkpoint, or -1 if the stream has a gap there.
-    If that leads to the start of the file, `link` leads on. `history` is that of Replication.history().
+    If that leads to the start of the file, `link` leads on. history.py explains `history` and `token`.
     """
 
     distance: int
     link: FileLink
     has_field_expiry: bool
     history: Position
+    token: bytes
 
     def encode(self) -> bytes:
-        return b" %d %d %d %d %d %b" % (
+        return b" %d %d %d %d %d %b %b" % (
             self.distance,
             *self.link,
             self.has_field_expiry,
             self.history.encode(),
+            self.token,
         )
 
 
@@ -93,8 +94,10 @@ def parse_trailer(tail: bytes, end: int) -> Trailer | None:
     start, checkpoint = end - len(match[0]), None
     if match[6]:
         link = FileLink(*map(int, match.group(7, 8, 9)))
-        checkpoint = Checkpoint(int(match[6]), link, match[10] == b"1", parse_position(match[11]))
-    return Trailer(start - size, start, end, offset, offset - idle, database, match[5], checkpoint, match[12])
+        checkpoint = Checkpoint(int(match[6]), link, match[10] == b"1", parse_position(match[11]), match[12])
+    return Trailer(
+        start - size, start, end, offset, offset - idle, database, match[5], checkpoint, match["crc"]
+    )
 
 
 def crc_after(checksum: bytes) -> int:

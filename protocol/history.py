@@ -4,17 +4,27 @@ A node's *history* is a Position whose ancestors are the earlier ids of the very
 ever writes under an id, and never after a restart. So two streams are equal as far as both have a common id.
 A replica can continue from that point if it has no write beyond it. Anything else there, such as a PING, it
 gives up.
+
+Equal streams mean equal data only under equal *tokens*. Any change outside the stream replaces the token,
+and snapshots and AOF checkpoints carry it with the data. Every resync that Redis lacks requires equal tokens.
 """
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
 
 from starling.protocol.position import Ancestors, Position, parse_position
 
 OFFER_CAPABILITY: Final = b"history:"
 """Starts the `REPLCONF capa` argument with an Offer. Other servers and earlier releases ignore it."""
-_FROM_AOF: Final = b"aof:"
+TOKEN_FIELD: Final = b"repl-token"
+FIRST_TOKEN: Final = b"0"
+"""The token before any change outside the stream. It is assumed for a peer that has no tokens."""
+NO_TOKEN: Final = b"-"
+"""Matches no token, not even itself."""
+TOKEN: Final = re.compile(rb"[0-9a-f]{1,16}")
+_OFFER: Final = re.compile(rb"(\d{1,18})/([^/]+)/([01])/(.*)")
 
 
 class Offer(NamedTuple):
@@ -22,12 +32,13 @@ class Offer(NamedTuple):
 
     history: Position
     data_offset: int
+    token: bytes = FIRST_TOKEN
     is_from_aof: bool = False
     """The replica has not caught up since it loaded its AOF, after which Redis would need a full sync."""
 
     def encode(self) -> bytes:
-        source = _FROM_AOF if self.is_from_aof else b""
-        return b"%b%b%d/%b" % (OFFER_CAPABILITY, source, self.data_offset, self.history.encode())
+        fields = (self.data_offset, self.token, self.is_from_aof, self.history.encode())
+        return OFFER_CAPABILITY + b"%d/%b/%d/%b" % fields
 
     def common_offset(self, other: Position) -> int:
         """Returns the offset up to which the two streams are equal, or -1."""
@@ -37,11 +48,8 @@ class Offer(NamedTuple):
 
 
 def parse_offer(text: bytes) -> Offer | None:
-    head, _, history = text.removeprefix(OFFER_CAPABILITY).partition(b"/")
-    digits = head.removeprefix(_FROM_AOF)
-    if not digits.isdigit() or len(digits) >= 19:
-        return None
-    return Offer(parse_position(history), int(digits), head != digits)
+    match = _OFFER.fullmatch(text.removeprefix(OFFER_CAPABILITY))
+    return Offer(parse_position(match[4]), int(match[1]), match[2], match[3] == b"1") if match else None
 
 
 def up_to(ancestors: Ancestors, offset: int) -> Ancestors:

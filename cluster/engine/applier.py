@@ -105,6 +105,7 @@ class Applier:
     def _report_error(self, argv: list[bytes], reply: ErrorReply) -> None:
         server = self._server
         server.statistics.unexpected_errors += 1
+        server.replication.note_unpropagated_change()
         error = f"{argv[0][:64].decode(errors='replace')}: {reply.decode(errors='replace')}"
         if kind := type_of_command(argv[0]):
             error += f" (key {quote_key(b''.join(argv[1:2]))} has the unsupported type {kind})"

@@ -70,6 +70,7 @@ from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
+from starling.protocol.history import TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD
 
 if TYPE_CHECKING:
@@ -573,7 +574,7 @@ class ServerNode:
             b"repl-stream-db": b"%d" % database,
             b"repl-id": replication.id.encode(),
             b"repl-offset": b"%d" % replication.offset,
-            b"repl-exact": b"0" if replication.may_differ else b"1",
+            TOKEN_FIELD: replication.token,
         }
 
     # Shutdown

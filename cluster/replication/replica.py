@@ -20,7 +20,7 @@ from starling.protocol.error_texts import (
     LINK_FAILED,
     LINK_TIMED_OUT,
 )
-from starling.protocol.history import Offer
+from starling.protocol.history import FIRST_TOKEN
 from starling.protocol.psync import (
     COMPARING_DATA,
     FIELD_EXPIRY_CAPABILITY,
@@ -401,10 +401,8 @@ class PrimaryLink:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
         if self._replication.node_id:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
-        if self._replication.backlog is not None and not self._replication.may_differ:
-            is_from_aof = self._replication.is_behind and options.appendonly
-            offer = Offer(self._replication.history(), self._replication.data_offset, is_from_aof)
-            capabilities.append(offer.encode())
+        if self._replication.backlog is not None:
+            capabilities.append(self._replication.offer().encode())
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.
@@ -505,6 +503,10 @@ class PrimaryLink:
     def _on_continue(self, answer: Continue) -> None:
         replication, old_id = self._replication, self._replication.id
         if answer.history is None:
+            # Redis and earlier releases do not compare tokens.
+            if replication.offer().is_from_aof and replication.token != FIRST_TOKEN:
+                self._link.wants_full_sync = True
+                raise PsyncError("My AOF may have changes that were not replicated, so I need a full sync.")
             replication.partial_sync_accepted(answer.primary_offset)
             has_changed = replication.switch_id(answer.id)
         elif replication.data_offset <= answer.history.offset <= answer.primary_offset:

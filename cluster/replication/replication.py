@@ -25,7 +25,7 @@ from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.formats import Formats
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.history import Offer, up_to
+from starling.protocol.history import FIRST_TOKEN, NO_TOKEN, TOKEN, Offer, up_to
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
 from starling.protocol.resp.large_bulks import join_small
@@ -118,7 +118,6 @@ class Replication:
                         until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
-    may_differ          our data may have changes that the offset does not count, until the next full sync
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
@@ -135,7 +134,8 @@ class Replication:
         self.offset = self.data_offset = self.database = 0
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = self.may_differ = False
+        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = False
+        self._token = FIRST_TOKEN
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
@@ -193,6 +193,7 @@ class Replication:
         """The commands that the AOF has yet to record, or None if it records none."""
         self.on_unrecorded: Callable[[], None] = lambda: None
         self.on_rewound: Callable[[], None] = lambda: None
+        self._loaded_aof_offset = -1
         self.applied_database: Callable[[], int] = lambda: 0
         """Returns the database that our primary's stream has selected."""
         self.aof_covers: Callable[[int], bool] = lambda _: False
@@ -210,6 +211,18 @@ class Replication:
     def offset2(self) -> int:
         """The first offset for which `id2` is not valid, or -1."""
         return self.earlier_ids[0][1] + 1 if self.earlier_ids else -1
+
+    @property
+    def token(self) -> bytes:
+        """Identifies our data's changes outside the stream (protocol/history.py)."""
+        options = self._options
+        evicts = options.maxmemory and not options.replica_ignore_maxmemory
+        may_change_any_time = self.primary is not None and (evicts or not options.replica_read_only)
+        return NO_TOKEN if may_change_any_time else self._token
+
+    def offer(self) -> Offer:
+        is_from_aof = self.is_behind and self._loaded_aof_offset >= 0
+        return Offer(self.history(), self.data_offset, self.token, is_from_aof)
 
     def history(self) -> Position:
         """Returns the IDs that allow a partial resync. Those of position() only say whose data is newer."""
@@ -377,7 +390,7 @@ class Replication:
 
         The caller must first call take_outgoing(), so that the backlog contains the latest writes.
         """
-        common = -1 if self.may_differ else self._common_offset(replica.offer, requested_id, requested_offset)
+        common = self._common_offset(replica.offer, requested_id, requested_offset)
         if common >= 0:
             requested_id, requested_offset = self.id, common + 1
         reason = self._full_sync_reason(replica, requested_id, requested_offset)
@@ -400,12 +413,15 @@ class Replication:
             f"Sending {length} bytes of backlog starting from offset {requested_offset}."
         )
 
+    def _shares_token(self, offer: Offer | None) -> bool:
+        return (FIRST_TOKEN if offer is None else offer.token) == self.token != NO_TOKEN
+
     def _common_offset(self, offer: Offer | None, requested_id: str, requested_offset: int) -> int:
         """Returns an offset at which our data was that of a replica, or -1 if it has other writes."""
         if offer is None or (offer.history.id, offer.history.offset + 1) != (requested_id, requested_offset):
             return -1
         common = offer.common_offset(self.history())
-        if common < offer.data_offset:
+        if common < offer.data_offset or not self._shares_token(offer):
             return -1
         # The replica's files end at its last write, and a rewrite may have deleted the PINGs that followed.
         idle = self.aof_idle_start()
@@ -439,8 +455,6 @@ class Replication:
     def _full_sync_reason(self, replica: Replica, requested_id: str, requested_offset: int) -> str:
         if requested_id == "?":
             return f"Full resync requested by replica {replica.address}"
-        if self.may_differ and replica.offer is not None and replica.offer.is_from_aof:
-            return "Partial resynchronization not accepted: My data may have changes that were not replicated"
         requested_id = requested_id.lower()
         if requested_id != self.id and requested_id != self.id2:
             return (
@@ -459,6 +473,13 @@ class Replication:
                 f"Unable to partial resync with replica {replica.address} for lack of backlog "
                 f"(Replica request was: {requested_offset})."
             )
+        relies_on_aof = (
+            (replica.offer is not None and replica.offer.is_from_aof)
+            or requested_offset - 1 <= self._loaded_aof_offset
+            or not self.backlog.covers(requested_offset)
+        )
+        if relies_on_aof and not self._shares_token(replica.offer):
+            return "Partial resynchronization not accepted: Either node may have unreplicated changes"
         if replica.repeats_publish and requested_offset <= self.published_offset:
             return f"Replica {replica.address} runs an older release, which would repeat Pub/Sub messages."
         return ""
@@ -510,16 +531,22 @@ class Replication:
             self.change_replication_id()
 
     def note_settings(self) -> None:
-        """Records whether this replica may change its data on its own."""
-        options = self._options
-        evicts = options.maxmemory and not options.replica_ignore_maxmemory
-        if self.primary is not None and (evicts or not options.replica_read_only):
-            self.may_differ = True
+        """Gives up the token for good if this replica may now change its data on its own."""
+        if self.token == NO_TOKEN:
+            self.note_unpropagated_change()
 
     def note_unpropagated_change(self) -> None:
         """A rewrite brings such a change into the AOF, but only a full sync makes the copies equal."""
         self.unpropagated_changes += 1
-        self.may_differ = True
+        self._token = self._new_token()
+
+    def take_token(self, token: bytes) -> None:
+        """Takes the token of the data just loaded, or a new one if it has none."""
+        self._token = token if TOKEN.fullmatch(token) else self._new_token()
+        self.note_settings()
+
+    def _new_token(self) -> bytes:
+        return b"%x" % self._rng.getrandbits(64)
 
     def promote(self, now_ms: int) -> None:
         """Makes this node a primary, under a new replication ID that continues the old primary's history."""
@@ -557,8 +584,8 @@ class Replication:
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
         self.data_offset = self.offset
-        self.has_partial_writes = self.may_differ = False
-        self.note_settings()
+        self.has_partial_writes = False
+        self._loaded_aof_offset = -1
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
@@ -602,6 +629,8 @@ class Replication:
         own_id, history = self.id, loaded.history
         self.id, self.offset, self.earlier_ids = history.id, history.offset, history.ancestors
         self.data_offset, self.database = loaded.data_offset, database
+        self._loaded_aof_offset = self.offset if loaded.is_from_aof else -1
+        self.take_token(loaded.token)
         self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
         self._no_replicas_since_ms = now_ms
         if as_replica:
@@ -657,8 +686,6 @@ class Replication:
         """Takes a new ID and clears `master_replid2`, so that every replica's next PSYNC is a full sync."""
         self._record_ancestor()
         self.id, self.earlier_ids = new_id(self._rng), ()
-        self.may_differ = False  # No other copy has this history.
-        self.note_settings()
 
     def forget_history(self) -> None:
         """Takes a new replication ID and forgets all earlier ones. Called when the data was discarded by

@@ -140,7 +140,7 @@ class PositionAnnotations:
 
     def _is_exact(self) -> bool:
         is_whole = self._has_position() and self._flaws() == self._repaired_flaws
-        return is_whole and not self._divergence.error and not self._replication.may_differ
+        return is_whole and not self._divergence.error
 
     def _is_applied(self) -> bool:
         """A replica's offset counts the commands of a socket read before they have run."""
@@ -197,7 +197,9 @@ class PositionAnnotations:
         if is_checkpoint:
             self._had_field_expiry = self._formats.field_expiry_offset > 0
             distance = -1 if has_gap else at - self._checkpoint_at
-            checkpoint = Checkpoint(distance, self._link, self._had_field_expiry, replication.history())
+            checkpoint = Checkpoint(
+                distance, self._link, self._had_field_expiry, replication.history(), replication.token
+            )
             delta = delta + checkpoint.encode()
         database = replication.database if replication.primary is None else replication.applied_database()
         clear(self._fields)

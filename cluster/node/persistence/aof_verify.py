@@ -58,7 +58,7 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> TornBatch | Non
     data = files.read_range(path, start, size_bytes)
     trailer_start = end = crc = 0
     for match in TRAILER.finditer(data):
-        crc, before = crc_after(match[12]), crc
+        crc, before = crc_after(match["crc"]), crc
         if end and crc32(data[end : match.end()], before) != crc:
             break
         trailer_start, end = start + match.start(), match.end()

@@ -17,7 +17,7 @@ from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
 from starling.protocol.aof_trailers import Trailer
-from starling.protocol.history import Offer
+from starling.protocol.history import NO_TOKEN, TOKEN_FIELD, Offer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile
 
@@ -123,11 +123,13 @@ class DataSet:
         server, checkpoint = self._host.server, named.checkpoint
         if checkpoint is None or not checkpoint.history.id or not last.data_offset <= offset <= last.offset:
             return False
-        if server.statistics.unexpected_errors:
+        if server.replication.unpropagated_changes:  # A command has failed in the replay.
             return False
         history = Position(checkpoint.history.id, offset, checkpoint.history.ancestors)
         server.replication.formats.field_expiry_offset = offset if checkpoint.has_field_expiry else 0
-        return self._resume(Offer(history, last.data_offset), last.database)
+        return self._resume(
+            Offer(history, last.data_offset, checkpoint.token, is_from_aof=True), last.database
+        )
 
     def _resume(self, loaded: Offer, database: int) -> bool:
         host = self._host
@@ -152,9 +154,9 @@ class DataSet:
         database = aux.get(b"repl-stream-db", b"")
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
             return
-        if self._resume(Offer(Position(history, int(offset)), int(offset)), int(database)):
-            # Release 1.0 saved its id even without a backlog, when writes do not advance the offset.
-            self._host.replication.may_differ = aux.get(b"repl-exact") != b"1"
+        # Release 1.0 saved its id even without a backlog, when writes do not advance the offset.
+        token = aux.get(TOKEN_FIELD, NO_TOKEN)
+        if self._resume(Offer(Position(history, int(offset)), int(offset), token), int(database)):
             self._propagate_expired()
 
     def _propagate_expired(self) -> None:
@@ -219,14 +221,14 @@ class DataSet:
             return DISCARDED
         if saves and (failure := host.rdb.write()):
             return failure
-        if not saves:
-            host.replication.note_unpropagated_change()
         if saves and host.engine.is_mid_request():
             host.engine.after_request(host.rdb.write)  # This file has only a part of the transaction.
         alive_at_ms = host.world.unix_ms() if host.server.databases[0].deletes_expired else 0
         failure = self._load_blocking(
             host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False), flushes=flushes
         )
+        if failure or not saves:
+            host.replication.note_unpropagated_change()
         if failure is None and flushes:
             self._propagate_expired()
         host.rdb.expired_keys.clear()

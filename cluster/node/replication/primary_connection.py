@@ -45,6 +45,7 @@ from starling.cluster.replication.replication import RETRY_MS, Replication
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.history import FIRST_TOKEN, TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD, parse_position
 from starling.protocol.rdb.errors import CorruptFile, UnsupportedFile
 
@@ -489,6 +490,7 @@ class PrimaryConnection:
                 host.engine.apply([b"SELECT", database])
             self._machine.loaded(host.world.now_ms())
             host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.now_ms())
+            host.replication.take_token(aux.get(TOKEN_FIELD, FIRST_TOKEN))
             host.rdb.full_sync_done()
             if self.is_stopped:
                 # The link must not count as up: the data is not that of our present primary.

@@ -173,3 +173,103 @@ def test_a_base_file_without_a_checksum_needs_a_full_sync():
     assert replica.call("GET", "k") == b"jello"
     replicate(cluster, replica, primary)
     assert replica.call("GET", "k") == b"hello"
+
+
+def restart_under(cluster, replica, primary):
+    replica.crash()
+    replica.start()
+    replicate(cluster, replica, primary)
+
+
+@pytest.mark.parametrize("under_top", [False, True])
+def test_the_copy_of_a_writable_replica_needs_a_full_sync(under_top):
+    cluster, (top, middle, leaf) = standalone(3, appendonly="yes")
+    replicate(cluster, middle, top)
+    middle.call("CONFIG", "SET", "replica-read-only", "no")
+    middle.call("INCR", "n")
+    replicate(cluster, leaf, middle)
+    assert leaf.call("GET", "n") == b"1"
+    middle.call("INCR", "n")
+    restart_under(cluster, leaf, top if under_top else middle)
+    assert leaf.call("GET", "n") == (None if under_top else b"2")
+
+
+@pytest.mark.parametrize("is_release_1_0", [False, True])
+def test_one_full_sync_settles_an_unpropagated_change(is_release_1_0):
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
+    replicate(cluster, replica, primary)
+    if is_release_1_0:
+        primary.node.rdb.aux = {b"repl-id": b"a" * 40, b"repl-offset": b"7", b"repl-stream-db": b"0"}
+        primary.node.data_set._allow_partial_resync()
+    else:
+        primary.call("DEBUG", "POPULATE", "1")
+    for _ in range(3):
+        primary.call("INCR", "n")
+        restart_under(cluster, replica, primary)
+    assert primary.node.replication.full_syncs == 2
+    assert replica.call("DEBUG", "DIGEST") == primary.call("DEBUG", "DIGEST")
+
+
+def test_a_primarys_restart_brings_its_unpropagated_change_once():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
+    replicate(cluster, replica, primary)
+    primary.call("DEBUG", "POPULATE", "1")
+    primary.call("BGREWRITEAOF")
+    for full_syncs in (1, 0):
+        cluster.run(500)
+        primary.call("INCR", "n")
+        cluster.run(1500)
+        primary.crash()
+        primary.start()
+        cluster.run(3000)
+        assert (primary.node.replication.full_syncs, replica.call("DBSIZE")) == (full_syncs, 2)
+
+
+def test_a_writable_replica_reconnects_by_a_partial_resync():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", replica_read_only="no")
+    replicate(cluster, replica, primary)
+    replica.call("SET", "own", "1")
+    primary.call("CLIENT", "KILL", "TYPE", "replica")
+    primary.call("SET", "k", "1")
+    cluster.run(2000)
+    assert replica.call("DBSIZE") == 2
+
+
+def test_a_primary_without_tokens_cannot_continue_a_changed_aof(monkeypatch):
+    monkeypatch.setattr("starling.cluster.node.replication.replicas.parse_offer", lambda _: None)
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
+    replicate(cluster, replica, primary)
+    replica.call("DEBUG", "POPULATE", "1")
+    replica.call("BGREWRITEAOF")
+    cluster.run(2000)
+    monkeypatch.setattr(type(primary.node.data_set), "_starts_as_replica", lambda _: True)
+    restart_under(cluster, replica, primary)
+    cluster.run(2000)
+    assert (primary.node.replication.partial_syncs, replica.call("DBSIZE")) == (1, 0)
+
+
+def test_a_failed_reload_needs_a_full_sync():
+    cluster, (primary, replica) = standalone(2, enable_debug_command="yes")
+    primary.call("SET", "k", "1")
+    replicate(cluster, replica, primary)
+    replica.node.rdb.snapshot = lambda *_, **__: iter([b"damaged"])
+    replica.call("DEBUG", "RELOAD")
+    assert replica.call("DBSIZE") == 0
+    replica.call("REPLICAOF", "NO", "ONE")
+    replicate(cluster, replica, primary)
+    assert replica.call("GET", "k") == b"1"
+
+
+def test_resetting_the_statistics_hides_no_replay_error(monkeypatch):
+    cluster, (primary, replica) = standalone(2, appendonly="yes")
+    replicate(cluster, replica, primary)
+    load = type(replica.node.data_set)._load_aof
+
+    def load_with_error(data_set):
+        yield from load(data_set)
+        data_set._host.engine.apply([b"INCRBY", b"n", b"x"])
+        data_set._host.server.statistics.reset()
+
+    monkeypatch.setattr(type(replica.node.data_set), "_load_aof", load_with_error)
+    restart_under(cluster, replica, primary)
+    assert primary.node.replication.full_syncs == 2
