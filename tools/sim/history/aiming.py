@@ -5,7 +5,7 @@ A first fault provokes elections or syncs. Each of their events may start anothe
 The tests expect these searches to notice a fault that is put back:
 
 - A node acknowledges writes before its first AOF exists. `sim autopilot --unsharded --only
-  events,crash,restart-replicas,slow-rewrite,blackout`
+  events,crash,restart-replicas,slow-rewrite,blackout`, if restarts need a full sync
 - Votes move with slots and roles. `sim history --shards 5 --only regroup`, also with `change-voters`
 - `EVAL` returns unconfirmed data. `sim autopilot --unsharded --only blocked-replication,partition,scripts`
 - A primary assumes that a promise lasts for its own node timeout. `sim autopilot --unsharded --only

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from unittest.mock import patch
 
 import pytest
 
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.engine import write_acks
+from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.server import ServerNode
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import aiming
@@ -20,6 +22,12 @@ pytestmark = pytest.mark.slow
 
 unsharded = partial(try_autopilot, unsharded=True)
 five_shards = partial(try_history, shards=5)
+
+
+def with_full_syncs(seed, **options):
+    """Restarted nodes do not resume from their AOF, as after an upgrade."""
+    with patch.object(DataSet, "_resume_from_aof", return_value=False):
+        return unsharded(seed, **options)
 
 
 def acknowledge_before_the_first_aof(monkeypatch):
@@ -53,7 +61,11 @@ def ignore_the_duration_of_promises(monkeypatch):
 @pytest.mark.parametrize(
     ("remove_safeguard", "run", "kinds"),
     [
-        (acknowledge_before_the_first_aof, unsharded, "events crash restart-replicas slow-rewrite blackout"),
+        (
+            acknowledge_before_the_first_aof,
+            with_full_syncs,
+            "events crash restart-replicas slow-rewrite blackout",
+        ),
         (answer_scripts_at_once, unsharded, "blocked-replication partition scripts"),
         (move_votes_with_slots, five_shards, "regroup"),
         (move_votes_with_slots, five_shards, "regroup change-voters"),
