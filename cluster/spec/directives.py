@@ -62,6 +62,7 @@ STARLING_ONLY = frozenset(
         "cluster-write-acks",
         "cluster-write-acks-timeout-ms",
         "load-library",
+        "repl-backlog-aof-size",
         "masterauth-file",
         "metrics-port",
         "rdb-format",
