@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.replication.primary import ONLINE, Replica
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.support.local import Local
 
@@ -103,7 +104,7 @@ def test_wait_waits_for_the_acknowledgement(local: Local) -> None:
     replica, replies = with_replica(local), finished(local)
     local.session.write_offset = 10
     assert local.call("WAIT", "1", "0") is LATER
-    assert [b"REPLCONF", b"GETACK", b"*"] in local.written
+    assert local.replication.take_outgoing() == [encode_command([b"REPLCONF", b"GETACK", b"*"])]
     local.replication.attachments.acknowledge(replica, 9, local.now_ms)
     assert replies == []
     local.replication.attachments.acknowledge(replica, 10, local.now_ms)
