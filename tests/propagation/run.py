@@ -182,7 +182,8 @@ class Run:
         if not source or not (_is_comparable(host) and _is_comparable(source)):
             return False
         ours, theirs = host.node.replication, source.node.replication
-        return (ours.id, ours.offset) == (theirs.id, theirs.offset)
+        # A replica may not have noticed its primary's restart. IDs do not tell, given DEBUG CHANGE-REPL-ID.
+        return ours.offset == theirs.offset and any(each.host == host.host for each in theirs.replicas)
 
     # Requests
 
