@@ -66,7 +66,8 @@ warnings; without -Wno-all, GCC still spends a tenth of its time on finding them
 LIGHT_GCC_FLAGS = [
     "-O1",
     # These parts of -O2 are cheap, and keep error handling out of the way of the usual path.
-    "-freorder-blocks-algorithm=stc", "-fpeephole2", "-foptimize-sibling-calls", "-falign-functions",
+    "-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition", "-freorder-functions", "-fpeephole2",
+    "-foptimize-sibling-calls", "-falign-functions",
     # These passes are slow on functions with hundreds of error exits, and find little between opaque calls.
     "-fno-thread-jumps", "-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-ipa-modref", "-fno-tree-dse",
     "-fno-dse", "-fno-tree-loop-optimize", "-fno-move-loop-invariants", "-fno-tree-bit-ccp", "-fno-tree-slsr",
@@ -78,6 +79,13 @@ LIGHT_GCC_FLAGS = [
     "--param=ggc-min-heapsize=262144",
 ]  # fmt: skip
 """For the code that Cython generates from Python, which is large and mostly calls other functions."""
+
+PRELUDE = """\
+#define PY_SSIZE_T_CLEAN
+#include <Python.h>
+__attribute__((cold)) static void __Pyx_AddTraceback(const char *, int, int, const char *);
+"""
+"""Precedes each module. Every error exit adds a traceback, so GCC moves those exits to pages of their own."""
 
 FULLY_OPTIMIZED = [
     *CYTHON,
@@ -146,26 +154,26 @@ class Compile(build_ext):
         (self._folder / MANIFEST).write_text(json.dumps(made, indent=1))
 
     def build_extension(self, ext: Extension) -> None:
-        self._light_flags = [] if IS_SANITIZED else self._prepare_light_flags()
+        self._gcc_prelude = "" if IS_SANITIZED else self._precompile_prelude()
         with ThreadPoolExecutor(os.cpu_count()) as pool:
             ext.extra_objects = in_parallel("Compiling", pool, self._compile, [*self._c_files])
         ext.extra_link_args = SANITIZERS if IS_SANITIZED else LINK_FLAGS
         super().build_extension(ext)
 
-    def _prepare_light_flags(self) -> list[str]:
-        """Precompiles Python.h with LIGHT_GCC_FLAGS, and returns the flags that use both. Returns none if the
-        compiler rejects them, as Clang does.
+    def _precompile_prelude(self) -> str:
+        """Precompiles PRELUDE with LIGHT_GCC_FLAGS, and returns its path. Returns "" if the compiler rejects
+        those flags, as Clang does.
         """
         header = Path(self.build_temp, "precompiled.h")
         header.parent.mkdir(parents=True, exist_ok=True)
-        header.write_text("#define PY_SSIZE_T_CLEAN\n#include <Python.h>\n")
+        header.write_text(PRELUDE)
         includes = [f"-I{folder}" for folder in self.compiler.include_dirs]
         command = [*self.compiler.compiler_so, *includes, *C_FLAGS, *LIGHT_GCC_FLAGS, "-c", header]
         try:
             subprocess.run(command, check=True, capture_output=True)
         except (OSError, subprocess.CalledProcessError):
-            return []
-        return [*LIGHT_GCC_FLAGS, "-include", str(header)]
+            return ""
+        return str(header)
 
     def _compile(self, name: str) -> str:
         """Compiles a module unless its object file is up to date, and returns the path of that file."""
@@ -176,8 +184,8 @@ class Compile(build_ext):
         flags = [*C_FLAGS, f"-DPyInit_{name.rpartition('.')[2]}=PyInit_{entry_point(name)}"]
         if IS_SANITIZED:
             flags += [*SANITIZED_C_FLAGS, f"--param=asan-stack={int(name in STACK_CHECKED)}"]
-        elif name not in FULLY_OPTIMIZED:
-            flags += self._light_flags
+        elif self._gcc_prelude:
+            flags += ["-include", self._gcc_prelude, *(() if name in FULLY_OPTIMIZED else LIGHT_GCC_FLAGS)]
         return str(self.compiler.compile([source], self.build_temp, extra_postargs=flags)[0])
 
     def get_ext_fullpath(self, _ext_name: str) -> str:
