@@ -113,7 +113,10 @@ class Slot(dict[bytes, KeyEntry]):
                 found.append(key)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one SCAN step. Returns the next cursor (below 2**35, 0 at the end) and up to `count` keys.
+        """Performs one SCAN step. Returns the next cursor (0 at the end) and about `count` keys.
+
+        The cursor is below 2**25 for up to 30 million keys. That leaves room for the slot and a routed scan's
+        fingerprint in the 53 bits of a JavaScript number, as which node-redis 4 parses it.
 
         It walks a list of the keys from the end. Rebuilding that list moves keys only toward the start, so a
         key that exists throughout the scan is never missed.

@@ -39,8 +39,7 @@ cdef enum:
     PARTS = 16
     PART_BITS = 4
     DEPTH_MAX = 4
-    POSITION_BITS = 16  # a scan cursor has a position, a depth and the path to a sub-table
-    DEPTH_BITS = 3
+    BLOCK_BITS = 12  # the number of a block of cells in a scan cursor
     DRAW_TRIES = 8
     AHEAD = 4  # iteration prefetches this many entries ahead
 
@@ -338,27 +337,29 @@ cdef class Slot:
     def scan(self, unsigned long long cursor, Py_ssize_t count):
         # The sub-tables are visited in order, and each from its last cell to its first: a resize moves cells
         # only toward the start, so none is missed. A sub-table that was split meanwhile is begun again.
-        cdef Py_ssize_t position = cursor & ((1 << POSITION_BITS) - 1), depth
-        cdef size_t path = cursor >> (POSITION_BITS + DEPTH_BITS), shift = PART_BITS * DEPTH_MAX
+        # Above the block, the cursor has the path to a sub-table after a leading 1, so it grows with the depth.
+        cdef Py_ssize_t position = (cursor & ((1 << BLOCK_BITS) - 1)) * BLOCK, depth = 0
+        cdef size_t path = cursor >> BLOCK_BITS, shift = PART_BITS * DEPTH_MAX
         cdef list found = []
         cdef Slot table = self
-        depth = cursor >> POSITION_BITS & ((1 << DEPTH_BITS) - 1)
+        while depth < DEPTH_MAX and path >> PART_BITS * (depth + 1):
+            depth += 1
+        path = path << PART_BITS * (DEPTH_MAX - depth) & ((1 << shift) - 1)
         while table._parts is not None:
             shift -= PART_BITS
             table = <Slot>PyTuple_GET_ITEM(table._parts, path >> shift & (PARTS - 1))
         if not position or position > table._used or depth != table._depth:
             position = table._used
-        while position and len(found) < count:
+        while position and (len(found) < count or position % BLOCK):
             position -= 1
             if position >= AHEAD:
                 fetch(data_in(table._cells[position - AHEAD]))
             if table._cells[position]:
                 found.append(name_of(data_in(table._cells[position])))
-        if not position:
-            path = ((path >> shift) + 1) << shift
-            if path >> (PART_BITS * DEPTH_MAX):
-                return 0, found
-        return (<Cell>path << DEPTH_BITS | table._depth) << POSITION_BITS | position, found
+        path, depth = (path >> shift) + (position == 0), table._depth
+        if path >> PART_BITS * depth:
+            return 0, found
+        return (1 << PART_BITS * depth | path) << BLOCK_BITS | position // BLOCK, found
 
     cpdef list draw(self, random, Py_ssize_t count, bint expiring_only=False):
         cdef list found = []

@@ -197,3 +197,15 @@ def test_resetstat_covers_the_primary_that_info_describes(cluster):
         client = cluster.plain(host)
         ask(client, "MGET {a}none {b}none {c}none", "CONFIG RESETSTAT")
         assert client.info()["keyspace_misses"] == "0"
+
+
+@pytest.mark.slow
+def test_a_scan_cursor_survives_parsing_as_a_javascript_number():
+    client, keys = Routed().plain(), {b"{t}%d" % number for number in range(9000)}
+    client.call("MSET", *(arg for key in sorted(keys) for arg in (key, 1)))
+    cursor, found = None, set()
+    while cursor != b"0":
+        cursor, batch = client.call("SCAN", cursor or 0, "COUNT", 100)
+        assert int(cursor) < 2**53
+        found.update(batch)
+    assert found == keys
