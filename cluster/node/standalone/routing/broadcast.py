@@ -93,7 +93,7 @@ def is_for_user(argv: list[bytes]) -> bool:
 
 def kill_user(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
     """CLIENT KILL USER revokes access, so it must reach the clients of every entry node."""
-    parts = [for_node(node_id, argv) for node_id in filter(tunnels.is_up, tunnels.core.peers)]
+    parts = [for_node(node_id, argv) for node_id, peer in tunnels.core.peers.items() if not peer.seems_down()]
     yield parts
     replies = [part.reply for part in parts if not b"".join(part.reply).startswith(b"-ERR No such user")]
     return (first_error(replies) or _sum(argv, replies)) if replies else parts[0].reply

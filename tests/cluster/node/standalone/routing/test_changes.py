@@ -173,6 +173,13 @@ def test_a_member_of_an_earlier_release_is_named():
     assert (count, value) == (1, b"1")
 
 
+def test_client_kill_user_names_a_member_of_an_earlier_release():
+    cluster = Routed()
+    entry, old, _ = cluster.shards
+    entry.core.peers[old.node_id].capabilities &= ~Capability.ROUTED_CLIENTS
+    assert b"Upgrade it" in cluster.plain().call("CLIENT", "KILL", "USER", "default")
+
+
 def test_maxclients_counts_a_client_only_on_its_entry_node():
     cluster = Routed()
     config_set(cluster.hosts, "maxclients", "3")
