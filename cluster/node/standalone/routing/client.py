@@ -38,7 +38,9 @@ _STEPS_MAX: Final = 256
 """How many requests a client gets before the others have their turn."""
 _RECHECK_MAX_MS: Final = 250
 _ENDED_WAIT_MS: Final = 1000
-"""A client that has shut down its sending side has probably given up, so its requests must not run later."""
+"""A client that has shut down its sending side has probably given up. It is closed after this long without a
+reply, or its pipeline could overwrite later writes, and a hung shard could use up `maxclients`.
+"""
 
 
 class RoutedClients:
@@ -79,7 +81,7 @@ class RoutedClient:
         self._pushes = bytearray()
         """The messages that wait for the end of a long reply."""
         self._timer: Timer | None = None
-        self._timer_ms = self._recheck_ms = 0
+        self._timer_ms = self._recheck_ms = self._gives_up_ms = 0
         self._is_open = self._is_paused = self._is_buffering = self._has_ended = False
         self._is_gone = False
         """Whether the socket has failed. As on one server, the requests that were read still run."""
@@ -123,6 +125,7 @@ class RoutedClient:
 
     def peer_closed(self) -> None:
         self._has_ended = True
+        self._note_progress()
         self.run()
 
     def closed(self, reason: str) -> None:
@@ -185,13 +188,15 @@ class RoutedClient:
     def _run(self) -> None:
         pipeline = self._pipeline
         is_backed_up = self._unsent_bytes() > _UNSENT_BYTES_PAUSE
+        if self._has_ended and (is_backed_up or not pipeline.count):
+            self._note_progress()
         if not is_backed_up:
             self._recheck_ms = 0
             self._write_replies()
             self._read_requests()
             if pipeline.due_ms:
                 self._wake_at(pipeline.due_ms)
-        elif self._timer is None:  # A link has no callback for the end of that.
+        elif self._timer is None or not self._recheck_ms:  # A link has no callback for the end of that.
             self._recheck_ms = min(2 * self._recheck_ms + 1, _RECHECK_MAX_MS)
             self._wake_at(self._world.now_ms() + self._recheck_ms)
         pipeline.flush()
@@ -209,19 +214,27 @@ class RoutedClient:
         if out is None:
             return
         self._connection.write(out)
+        if self._has_ended:
+            self._note_progress()
         if self._pushes and self._pipeline.replies.begun is None:
             self._connection.write(self._pushes)
             self._pushes = bytearray()
         if self.session.waiting is self._dispatcher and not self._pipeline.count:
             self.session.waiting = None
 
+    def _note_progress(self) -> None:
+        self._gives_up_ms = self._world.now_ms() + _ENDED_WAIT_MS
+
     def _has_given_up(self) -> bool:
         """A blocked client is closed at once, or it could pop an element that nobody receives. Only the
         key's node knows whether it is blocked, or has already popped one.
         """
-        if self._is_open and self.session.waiting is self._dispatcher:
+        if not self._is_open or self._world.now_ms() >= self._gives_up_ms:
+            return True
+        self._wake_at(self._gives_up_ms)
+        if self.session.waiting is self._dispatcher:
             return not self._pipeline.stop_blocking()
-        return self.session.waiting is not None or self._pipeline.longest_wait_ms >= _ENDED_WAIT_MS
+        return self.session.waiting is not None
 
     def _read_requests(self) -> None:
         pipeline, server = self._pipeline, self._server

@@ -15,7 +15,7 @@ cdef class Pipeline:
     cdef public dict streams
     cdef public tuple overdue
     cdef public Replies replies
-    cdef public long long count, due_ms, longest_wait_ms
+    cdef public long long count, due_ms
     cdef public bint is_draining, has_lost_writes
 
     cdef Py_ssize_t memory_bytes(self) except -1

@@ -57,7 +57,6 @@ class Pipeline:
         """Whether new requests must wait until the outstanding ones have ended."""
         self.has_lost_writes = False
         """Whether a stream was closed with writes that WAIT had not confirmed."""
-        self.longest_wait_ms = 0
         self.overdue: tuple[bytes, ...] = ()
         """The obstacles that have outlasted a request. The rest of its pipeline has waited just as long."""
 
@@ -174,7 +173,7 @@ class Pipeline:
 
     def take_replies(self) -> bytearray | None:
         """Returns the next output for the client, and resends the oldest request if necessary."""
-        out, self.due_ms, self.longest_wait_ms = None, 0, 0
+        out, self.due_ms = None, 0
         while self.count:
             request = self._pending[0]
             if not (request.is_done or request.is_sent):
@@ -248,7 +247,6 @@ class Pipeline:
             request.retries = 0
         if not request.retries:
             request.waiting_since_ms = request.retried_ms = now_ms
-        self.longest_wait_ms = max(self.longest_wait_ms, now_ms - request.waiting_since_ms)
         if request.retries >= _IMMEDIATE_RETRIES:
             if self._time_out(request, now_ms):
                 return False

@@ -180,6 +180,31 @@ def test_client_kill_user_names_a_member_of_an_earlier_release():
     assert b"Upgrade it" in cluster.plain().call("CLIENT", "KILL", "USER", "default")
 
 
+@pytest.mark.parametrize("obstacle", ["hang", "client pause"])
+def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle):
+    cluster = Routed(cluster_node_timeout="10000")
+    (entry, owner, _), (_, late, healthy) = cluster.shards, cluster.shard_keys()
+    gone, client, admin = cluster.plain(), cluster.plain(), cluster.client(owner.host)
+    assert ask(gone, f"GET {late}", f"GET {healthy}") == [None, None]
+    if obstacle == "hang":
+        owner.world.pause()
+    else:
+        admin.call("CLIENT", "PAUSE", "10000", "WRITE")
+    gone.send_all(("INCR", late), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
+    cluster.run(50)
+    gone.link.close()
+    cluster.run(1100)
+    assert len(entry.node.standalone._routed.connected) == 1
+    assert client.call("SET", healthy, "new") == b"OK"
+    if obstacle == "hang":
+        owner.world.resume()
+    else:
+        admin.call("CLIENT", "UNPAUSE")
+        assert client.call("GET", late) is None
+    cluster.run(500)
+    assert client.call("GET", healthy) == b"new"
+
+
 def test_maxclients_counts_a_client_only_on_its_entry_node():
     cluster = Routed()
     config_set(cluster.hosts, "maxclients", "3")
