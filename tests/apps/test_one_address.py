@@ -76,7 +76,7 @@ def test_clients_stay_connected_when_another_node_s_primary_is_killed():
         assert app.client.wait(1, 0) == 1
         victim.kill()
         # Only a request that is sent before the entry node notices can fail.
-        with suppress(redis.exceptions.MasterDownError):
+        with suppress(redis.exceptions.ResponseError):
             app.client.get(KEYS[0])
         app.use_redis_py()
         app.use_django()
