@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_segments import Segment, read_trailer
-from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import AofFile
@@ -151,13 +150,10 @@ class AofBacklog:
 
     def free_disk(self) -> bool:
         """Deletes the old files at once, because the disk may be full. Returns whether there were any."""
-        names = sorted(self._folder.retained)
-        for name in names:
-            with contextlib.suppress(*RESOURCE_ERRORS):
-                self._world.files.remove(self._folder.path(name), frees_now=True)
+        has_freed = self._folder.free_history()
         if self._increments:
             self._forget(bisect_left(self._positions, self._increments[-1].start_at))
-        return bool(names)
+        return has_freed
 
     def trim(self) -> None:
         """Gives up what exceeds `repl-backlog-aof-size`, and the old files that no replica needs."""

@@ -7,6 +7,7 @@ manifest whose files all exist.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -159,6 +160,18 @@ class AofFolder:
     def retain(self, names: set[str]) -> None:
         self.has_released_files |= not self.retained <= names
         self.retained = names
+
+    def free_history(self) -> bool:
+        """Deletes the history files without a new manifest, which a full disk could not store. Returns
+        whether that has freed any space.
+        """
+        has_freed = False
+        for each in () if self._options.aof_disable_auto_gc else self.manifest.history:
+            with contextlib.suppress(*RESOURCE_ERRORS):
+                if self.files.size_bytes(self.path(each.name)):
+                    self.files.remove(self.path(each.name), frees_now=True)
+                    has_freed = True
+        return has_freed
 
     def delete_history(self) -> None:
         """Deletes the files that a rewrite has made obsolete. Failures are retried on the next call."""

@@ -108,6 +108,7 @@ def begin(
         return SocketReceiver(
             host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history
         )
+    host.rdb.free_disk()  # The sync makes the old AOF files useless, and may need their space.
     return FileReceiver(host, done)
 
 

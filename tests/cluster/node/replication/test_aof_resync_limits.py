@@ -68,23 +68,31 @@ def test_two_snapshots_of_a_lone_node_have_no_common_history(is_release_1_0):
     assert clone.call("GET", "n") == b"2"
 
 
+def retain_file(cluster, primary, replica):
+    """Makes the primary keep an incremental file for a replica that is down, and returns its name."""
+    replica.crash()
+    primary.call("INCR", "n")
+    primary.call("BGREWRITEAOF")
+    cluster.run(500)
+    return "appendonlydir/appendonly.aof.1.incr.aof"
+
+
+def fill_disk_while_it_has(disk, name):
+    assert name in disk.contents
+    full = injected(os_error(errno.ENOSPC))
+    disk.fault_error = lambda call: full if call == "allocate" and name in disk.contents else None
+
+
 @pytest.mark.parametrize("request_", ["INCR other", "SAVE", "BGSAVE"])
 def test_retained_files_make_way_on_a_full_disk(request_):
     cluster, (primary, replica) = standalone(2, appendonly="yes", appendfsync="always")
     replicate(cluster, replica, primary)
-    replica.crash()
     primary.call("CONFIG", "SET", "save", "3600 1")
-    primary.call("INCR", "n")
-    primary.call("BGREWRITEAOF")
-    cluster.run(500)
-    disk, old = primary.disk, "appendonlydir/appendonly.aof.1.incr.aof"
-    assert old in disk.contents
-    full = injected(os_error(errno.ENOSPC))
-    disk.fault_error = lambda call: full if call == "allocate" and old in disk.contents else None
+    fill_disk_while_it_has(primary.disk, retain_file(cluster, primary, replica))
     primary.call(*request_.split())
     cluster.run(500)
     assert primary.call("INCR", "n") == 2
-    assert ("dump.rdb" in disk.contents) == request_.endswith("SAVE")
+    assert ("dump.rdb" in primary.disk.contents) == request_.endswith("SAVE")
 
 
 def test_a_snapshot_of_only_the_functions_needs_a_full_sync():
@@ -273,3 +281,27 @@ def test_resetting_the_statistics_hides_no_replay_error(monkeypatch):
     monkeypatch.setattr(type(replica.node.data_set), "_load_aof", load_with_error)
     restart_under(cluster, replica, primary)
     assert primary.node.replication.full_syncs == 2
+
+
+def test_a_released_file_makes_way_during_the_next_rewrite():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", appendfsync="always")
+    replicate(cluster, replica, primary)
+    old = retain_file(cluster, primary, replica)
+    primary.disk.rewrite_ms = 5000
+    primary.call("BGREWRITEAOF")
+    primary.call("CONFIG", "SET", "repl-backlog-aof-size", "0")
+    primary.call("INCR", "n")
+    cluster.run(300)
+    assert not primary.node.aof.folder.retained
+    fill_disk_while_it_has(primary.disk, old)
+    assert primary.call("INCR", "n") == 3
+
+
+def test_a_retained_file_makes_way_for_a_full_sync():
+    cluster, (node, absent, source) = standalone(3, appendonly="yes")
+    replicate(cluster, absent, node)
+    old = retain_file(cluster, node, absent)
+    source.call("SET", "n", "new")
+    fill_disk_while_it_has(node.disk, old)
+    replicate(cluster, node, source)
+    assert node.call("GET", "n") == b"new"
