@@ -11,7 +11,10 @@ from collections import deque
 from starling.protocol.resp.fast_reader import joined
 from starling.protocol.resp.primitives import add_bytes
 
-BLOCK_BYTES = 64 << 10
+BLOCK_BYTES = (64 << 10) - 64
+"""With its header, a block fills the allocator's largest size class. Any larger one takes an extra page."""
+BLOCK_OVERHEAD_SHARE = 256
+"""A block needs at most this fraction of its size in addition."""
 
 
 class Backlog:

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.core import Core
+from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.buffers import Buffers, allowance_bytes, with_slack
@@ -538,7 +539,8 @@ class Server:
         queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
         queued += min(clients, allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + buffers.routed_bytes()
-        return replication.surplus_bytes() + replication.sync_buffer_bytes + queued
+        stream = replication.surplus_bytes() + replication.sync_buffer_bytes
+        return stream + stream // BLOCK_OVERHEAD_SHARE + queued
 
     def bus_bytes(self) -> int:
         """Returns the memory of the bus messages that wait to be sent, acknowledged or delivered."""

@@ -34,6 +34,17 @@ def test_expired_keys_in_the_files_evict_nothing(launch, appendonly):
     assert server.info("persistence", "rdb_last_load_keys_expired") == ("4000" if appendonly == "no" else "0")
 
 
+def test_a_replica_that_lags_by_many_times_maxmemory_evicts_nothing(launch):
+    server = launch("starling", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru")
+    with socket.create_connection(("127.0.0.1", server.port)) as hung:
+        hung.sendall(b"PSYNC ? -1\r\n")
+        until("the sync", lambda: b"state=online" in server.do("INFO", "replication"))
+        for number in range(2000):
+            server.ok("SET", f"key{number % 20}", MESSAGE)
+        assert int(server.info("memory", "mem_not_counted_for_evict")) > 150e6
+        assert server.info("stats", "evicted_keys") == "0"
+
+
 @pytest.mark.parametrize(("unsharded", "shape"), [(False, (3, 0)), (True, (1, 2))])
 def test_messages_for_hung_peers_evict_nothing_and_are_reported_once(tmp_path, unsharded, shape):
     first, options = free_port(3), {"cluster-write-acks": "0", "shutdown-on-sigterm": "now"}
