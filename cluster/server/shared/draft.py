@@ -45,13 +45,13 @@ class Draft:
         self._users = users
         self._own = own
 
-    def value(self, key: Key, local: bytes | None) -> bytes | None:
-        """Returns the value with this change so far, or `local` if it is not shared."""
+    def value(self, key: Key, local: bytes | None, version: int = 0) -> bytes | None:
+        """Returns the value with this change so far, or `local` if it is unshared or still has `version`."""
         if key in self.written:
             new = self.written[key]
             return self._own.own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
         entry = shared_entry(self.content, key)
-        return local if entry is None else entry.value
+        return local if entry is None or entry.version == version else entry.value
 
     def directive(self, name: str) -> bytes:
         return self.value((Kind.DIRECTIVE, name.encode()), directive_value(self._options, name)) or b""
@@ -83,10 +83,10 @@ class Draft:
             self.written[key] = None
         return OK
 
-    def set_user(self, name: bytes, rules: Sequence[bytes], local: bytes | None) -> Reply:
-        """`local` is this node's definition of the user, which counts if it is not shared yet."""
+    def set_user(self, name: bytes, rules: Sequence[bytes], local: bytes | None, version: int) -> Reply:
+        """`local` is this node's definition of the user, which is based on the shared `version`."""
         trial = Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels")
-        old = self.value((Kind.USER, name), local)
+        old = self.value((Kind.USER, name), local, version)
         is_reset = b"reset" in map(bytes.lower, rules)
         if old and (error := trial.define(name, old)) and not is_reset:
             raise CommandError(f"ERR This node cannot change the user without losing a rule: {error}")

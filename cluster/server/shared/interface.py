@@ -33,6 +33,12 @@ class Sharing(Protocol):
     def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
         """Makes a change on all members. `done` gets the plan's reply or an error, possibly at once."""
 
+    def user_to_change(self, name: bytes, rules: Iterable[bytes]) -> tuple[bytes | None, int]:
+        """Returns the definition to which these rules apply, and the shared version behind it, or 0.
+
+        The parts that they set are as on this node, or adding a password would undo a later change here.
+        """
+
     def differences(self) -> Iterator[Difference]: ...
 
     def sync_libraries(self) -> None:

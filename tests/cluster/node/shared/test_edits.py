@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.server.shared.entries import user_value
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 
@@ -489,3 +490,29 @@ def test_a_retired_password_in_the_files_of_the_members_admits_no_node():
     host.start()
     cluster.run(5000)
     assert not host.node.core.members.others
+
+
+@pytest.mark.parametrize("is_written", [False, True])
+def test_a_shared_change_builds_on_a_command_that_ran_on_each_node(is_written):
+    cluster = Configured("requirepass A")
+    cluster.do("CONFIG SET requirepass B")
+    for host in cluster.hosts:
+        cluster.do("CONFIG SET requirepass C", host)
+    if is_written:
+        cluster.edit("requirepass ", "C")
+    cluster.do("ACL SETUSER default >D")
+    assert cluster.valid() == ["CD"] * 3
+    cluster.roll()
+    assert cluster.valid() == ["CD"] * 3
+
+
+@pytest.mark.parametrize("request_", ["ACL SETUSER default >D", "CONFIG SET requirepass D"])
+@pytest.mark.parametrize("on_author", [False, True])
+def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on_author):
+    cluster = Configured("requirepass A")
+    cluster.do("CONFIG SET requirepass B")
+    host = cluster.owner() if on_author else cluster.replica
+    cluster.do("ACL SETUSER default -flushall", host)
+    cluster.do(request_)
+    assert [each for each in cluster.hosts if b"-flushall" in user_value(user(each, "default"))] == [host]
+    assert all("D" in each for each in cluster.valid())
