@@ -123,7 +123,9 @@ class EditTracker:
             # The configuration had the last word. Of a user, only its own change can be rolled back.
             kept = set(last.retired)
             is_seen |= rival(key)[0] != Kind.USER or set(items) <= {*last.replaces, *shared.get(part, ())}
-        replaced = set() if is_seen else set(former(self._content, rival(key)))
+        # Even if an old template brings it back, `off` restores no login.
+        is_safe = is_seen or (last is not None and items == _OFF)
+        replaced = set() if is_safe else set(former(self._content, rival(key)))
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
         is_old &= bool(items) or (NO_PASSWORDS in replaced and not last)

@@ -516,3 +516,15 @@ def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on
     cluster.do(request_)
     assert [each for each in cluster.hosts if b"-flushall" in user_value(user(each, "default"))] == [host]
     assert all("D" in each for each in cluster.valid())
+
+
+def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down():
+    cluster = Configured(acl=["user job on >A +@all"])
+    cluster.do("ACL SETUSER job off")
+    cluster.do("ACL SETUSER job on")
+    for host in cluster.hosts:
+        cluster.stop(host, "clean")
+        cluster.edit("user job ", "off >A +@all", ACL, [host])
+        cluster.restart_with(host)
+    cluster.run(3000)
+    assert [user_value(user(host, "job")).split()[0] for host in cluster.hosts] == [b"off"] * 3
