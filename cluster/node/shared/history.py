@@ -24,7 +24,7 @@ from starling.cluster.node.shared.own_values import (
     whole_fingerprint,
 )
 from starling.cluster.server.shared.draft import Draft
-from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
+from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, former_key, shared_entry
 
 EDITS_PREFIX: Final = b"edited "
 ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
@@ -75,18 +75,14 @@ def replaced_key(key: Key) -> Key:
     return Kind.INTERNAL, b"replaced %d %b" % key
 
 
-def _former_key(key: Key) -> Key:
-    return Kind.INTERNAL, b"former %d %b" % key
-
-
 def former(content: Content, key: Key) -> list[str]:
     """Returns the fingerprints of an entry's replaced parts, newest first."""
-    return (content.get(*_former_key(key)).value or b"").decode(errors="replace").split()
+    return (content.get(*former_key(key)).value or b"").decode(errors="replace").split()
 
 
 def was_replaced_whole(content: Content, key: Key, whole: str) -> bool:
     """Whether release 1.0's history has this value, and no record says which of its parts were replaced."""
-    replaced, by_part = content.get(*replaced_key(key)), content.get(*_former_key(key))
+    replaced, by_part = content.get(*replaced_key(key)), content.get(*former_key(key))
     return replaced.value == whole.encode() and not (by_part.value and by_part.version >= replaced.version)
 
 
@@ -127,7 +123,7 @@ def record_former(
         if set_again or (is_stated and key[0] == Kind.USER):
             kept.append(_SET_PARTS + "".join(sorted(new.keys() - untouched)))
     if kept != former(content, key) or set_again:
-        draft.written[_former_key(key)] = " ".join(kept).encode() or None
+        draft.written[former_key(key)] = " ".join(kept).encode() or None
 
 
 def untouched_parts(before: Content, content: Content, key: Key, old: Fingerprints) -> set[Part]:
@@ -135,7 +131,7 @@ def untouched_parts(before: Content, content: Content, key: Key, old: Fingerprin
 
     There are none for a node that may have missed other changes since `before`.
     """
-    entry, history = content.get(*key), content.get(*_former_key(key))
+    entry, history = content.get(*key), content.get(*former_key(key))
     if key[0] != Kind.USER or not entry.value or entry.version != before.version + 1:
         return set()
     marks = former(content, key) if history.version == entry.version else []

@@ -24,16 +24,27 @@ UNSHARED: Final = b""
 KIND_NAMES: Final[dict[int, str]] = {Kind.DIRECTIVE: "directive", Kind.USER: "user", Kind.LIBRARY: "library"}
 
 
+def former_key(key: Key) -> Key:
+    """Returns the key of an entry's history (node/shared/history.py)."""
+    return Kind.INTERNAL, b"former %d %b" % key
+
+
 def shared_entry(content: Content, key: Key) -> Entry | None:
     """Returns the entry of a directive, user or library, or None if the cluster leaves that to each node."""
     entry = content.entries.get(key)
+    if entry is None and key[0] == Kind.USER and (history := content.get(*former_key(key))).value:
+        # The tombstone was dropped for its age. Only a user that a configuration defines keeps its history.
+        return Entry(None, history.version)
     if entry is None or key[0] not in KIND_NAMES:
         return None
     return None if entry.value == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else entry
 
 
 def shared_entries(content: Content) -> dict[Key, Entry]:
-    return {key: entry for key in content.entries if (entry := shared_entry(content, key))}
+    prefix = former_key((Kind.USER, b""))[1]
+    names = (name for kind, name in content.entries if kind == Kind.INTERNAL and name.startswith(prefix))
+    keys = [*content.entries, *((Kind.USER, name.removeprefix(prefix)) for name in names)]
+    return {key: entry for key in keys if (entry := shared_entry(content, key))}
 
 
 def label(key: Key) -> str:

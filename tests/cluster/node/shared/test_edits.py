@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.core.data import shared_content
 from starling.cluster.server.shared.entries import user_value
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
@@ -528,3 +529,21 @@ def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_dow
         cluster.restart_with(host)
     cluster.run(3000)
     assert [user_value(user(host, "job")).split()[0] for host in cluster.hosts] == [b"off"] * 3
+
+
+@pytest.mark.parametrize("how", ["load", "crash", "blank"])
+def test_a_deleted_user_of_the_files_stays_deleted_after_its_tombstone_is_dropped(how, monkeypatch):
+    monkeypatch.setattr(shared_content, "TOMBSTONE_BYTES_MAX", 200)
+    cluster = Configured(acl=["user old on >A +@all"])
+    for name in ("old", *(f"temporary-{number}" for number in range(10))):
+        cluster.do(f"ACL SETUSER {name} on")
+        cluster.do(f"ACL DELUSER {name}")
+    assert (shared_content.Kind.USER, b"old") not in cluster.owner().core.shared.content.entries
+    if how == "load":
+        cluster.do("ACL LOAD")
+    else:
+        cluster.roll(how)
+    assert cluster.valid("old") == [""] * 3
+    cluster.edit("user old ", "on >B +@all", ACL)
+    cluster.do("ACL LOAD")
+    assert cluster.valid("old") == ["B"] * 3
