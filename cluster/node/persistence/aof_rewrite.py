@@ -200,6 +200,7 @@ class AofRewriter:
         """Leaves the files of another directory alone, because their names may mean other files here."""
         self._aof.backlog.clear()
         self._folder.has_released_files = False
+        self._folder.manifest.history = []
 
     def _cancel(self) -> None:
         """Forgets the rewrite. If it is being installed, that goes on, so the AOF must not stay open."""

@@ -305,3 +305,16 @@ def test_a_retained_file_makes_way_for_a_full_sync():
     fill_disk_while_it_has(node.disk, old)
     replicate(cluster, node, source)
     assert node.call("GET", "n") == b"new"
+
+
+def test_a_failed_save_deletes_no_file_of_another_directory():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_protected_configs="yes")
+    replicate(cluster, replica, primary)
+    foreign = "other/" + retain_file(cluster, primary, replica)
+    primary.node.world.files.make_folder("other")
+    primary.node.world.files.make_folder("other/appendonlydir")
+    primary.disk.contents[foreign] = b"*1\r\n$4\r\nPING\r\n"
+    assert primary.call("CONFIG", "SET", "dir", "other") == b"OK"
+    fill_disk_while_it_has(primary.disk, foreign)
+    assert primary.call("SAVE") != b"OK"
+    assert foreign in primary.disk.contents
