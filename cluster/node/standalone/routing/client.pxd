@@ -33,7 +33,8 @@ cdef class RoutedClient:
     cdef object _world, _link, _unsent_bytes, _dispatcher, _disconnect, _unread, _timer
     cdef list _next
     cdef bytearray _pushes
-    cdef long long _unread_bytes, _unread_start, _next_bytes, _timer_ms, _recheck_ms, _gives_up_ms
+    cdef long long _unread_bytes, _unread_start, _next_bytes, _timer_ms, _recheck_ms, _check_ms, _idle_checks
+    cdef long long _checked_bytes
     cdef bint _is_gone
     cdef bint _is_idle, _is_open, _is_paused, _is_buffering, _has_ended, _is_plain, _awaits_engine, _has_used_engine
 

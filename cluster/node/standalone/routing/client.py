@@ -37,9 +37,11 @@ _PARSED_BYTES_MAX: Final = 1 << 14
 _STEPS_MAX: Final = 256
 """How many requests a client gets before the others have their turn."""
 _RECHECK_MAX_MS: Final = 250
-_ENDED_WAIT_MS: Final = 1000
-"""A client that has shut down its sending side has probably given up. It is closed after this long without a
-reply, or its pipeline could overwrite later writes, and a hung shard could use up `maxclients`.
+_ENDED_CHECK_MS: Final = 100
+_ENDED_CHECKS_MAX: Final = 10
+"""A client that has shut down its sending side has probably given up. It is closed after this many checks
+without progress, or its pipeline could overwrite later writes, and a hung shard could use up `maxclients`.
+A stall of this node counts as one check.
 """
 
 
@@ -81,7 +83,7 @@ class RoutedClient:
         self._pushes = bytearray()
         """The messages that wait for the end of a long reply."""
         self._timer: Timer | None = None
-        self._timer_ms = self._recheck_ms = self._gives_up_ms = 0
+        self._timer_ms = self._recheck_ms = self._check_ms = self._idle_checks = self._checked_bytes = 0
         self._is_open = self._is_paused = self._is_buffering = self._has_ended = False
         self._is_gone = False
         """Whether the socket has failed. As on one server, the requests that were read still run."""
@@ -125,7 +127,6 @@ class RoutedClient:
 
     def peer_closed(self) -> None:
         self._has_ended = True
-        self._note_progress()
         self.run()
 
     def closed(self, reason: str) -> None:
@@ -188,8 +189,8 @@ class RoutedClient:
     def _run(self) -> None:
         pipeline = self._pipeline
         is_backed_up = self._unsent_bytes() > _UNSENT_BYTES_PAUSE
-        if self._has_ended and (is_backed_up or not pipeline.count):
-            self._note_progress()
+        if is_backed_up or not pipeline.count:
+            self._idle_checks = 0
         if not is_backed_up:
             self._recheck_ms = 0
             self._write_replies()
@@ -214,24 +215,28 @@ class RoutedClient:
         if out is None:
             return
         self._connection.write(out)
-        if self._has_ended:
-            self._note_progress()
+        self._idle_checks = 0
         if self._pushes and self._pipeline.replies.begun is None:
             self._connection.write(self._pushes)
             self._pushes = bytearray()
         if self.session.waiting is self._dispatcher and not self._pipeline.count:
             self.session.waiting = None
 
-    def _note_progress(self) -> None:
-        self._gives_up_ms = self._world.now_ms() + _ENDED_WAIT_MS
+    def _is_stuck(self) -> bool:
+        """Counts the checks since the last reply, or since a part of a large request was passed on."""
+        if (now_ms := self._world.now_ms()) >= self._check_ms:
+            in_transit = self._pipeline.bytes_in_transit()
+            self._idle_checks = self._idle_checks + 1 if in_transit == self._checked_bytes else 1
+            self._check_ms, self._checked_bytes = now_ms + _ENDED_CHECK_MS, in_transit
+        self._wake_at(self._check_ms)
+        return self._idle_checks > _ENDED_CHECKS_MAX
 
     def _has_given_up(self) -> bool:
         """A blocked client is closed at once, or it could pop an element that nobody receives. Only the
         key's node knows whether it is blocked, or has already popped one.
         """
-        if not self._is_open or self._world.now_ms() >= self._gives_up_ms:
+        if not self._is_open or self._is_stuck():
             return True
-        self._wake_at(self._gives_up_ms)
         if self.session.waiting is self._dispatcher:
             return not self._pipeline.stop_blocking()
         return self.session.waiting is not None

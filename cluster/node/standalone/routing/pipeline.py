@@ -63,6 +63,10 @@ class Pipeline:
     def memory_bytes(self) -> int:
         return self._request_bytes + self.replies.size_bytes + self._paused_count * WINDOW_BYTES
 
+    def bytes_in_transit(self) -> int:
+        """Returns the size of the unsent requests and the received replies, which changes as they move."""
+        return self.replies.size_bytes + sum([each.link.unsent_bytes() for each in self.streams.values()])
+
     def close(self) -> None:
         self.replies.on_change = _nothing
         for stream in self.streams.values():

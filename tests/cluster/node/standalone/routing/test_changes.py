@@ -180,6 +180,12 @@ def test_client_kill_user_names_a_member_of_an_earlier_release():
     assert b"Upgrade it" in cluster.plain().call("CLIENT", "KILL", "USER", "default")
 
 
+def end_input(cluster, entry):
+    """Ends the input of the entry node's oldest client. A simulated link cannot be half closed."""
+    cluster.run(50)
+    entry.world.run(next(iter(entry.node.standalone._routed.connected)).peer_closed)
+
+
 @pytest.mark.parametrize("obstacle", ["hang", "client pause"])
 def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle):
     cluster = Routed(cluster_node_timeout="10000")
@@ -191,9 +197,8 @@ def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle)
     else:
         admin.call("CLIENT", "PAUSE", "10000", "WRITE")
     gone.send_all(("INCR", late), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
-    cluster.run(50)
-    gone.link.close()
-    cluster.run(1100)
+    end_input(cluster, entry)
+    cluster.run(1200)
     assert len(entry.node.standalone._routed.connected) == 1
     assert client.call("SET", healthy, "new") == b"OK"
     if obstacle == "hang":
@@ -203,6 +208,22 @@ def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle)
         assert client.call("GET", late) is None
     cluster.run(500)
     assert client.call("GET", healthy) == b"new"
+
+
+def test_a_stall_of_the_entry_node_drops_no_request_of_a_closed_client():
+    cluster = Routed(cluster_node_timeout="10000")
+    (entry, owner, _), key, gone = cluster.shards, cluster.shard_keys()[1], cluster.plain()
+    assert gone.call("GET", key) is None
+    owner.world.pause()
+    gone.send_all(*[("INCR", key)] * 500)
+    end_input(cluster, entry)
+    entry.world.pause()
+    cluster.run(2000)
+    entry.world.resume()
+    cluster.run(50)
+    owner.world.resume()
+    cluster.run(500)
+    assert cluster.plain().call("GET", key) == b"500"
 
 
 def test_maxclients_counts_a_client_only_on_its_entry_node():
