@@ -123,9 +123,7 @@ class EditTracker:
             # The configuration had the last word. Of a user, only its own change can be rolled back.
             kept = set(last.retired)
             is_seen |= rival(key)[0] != Kind.USER or set(items) <= {*last.replaces, *shared.get(part, ())}
-        # Even if an old template brings it back, `off` restores no login.
-        is_safe = is_seen or (last is not None and items == _OFF)
-        replaced = set() if is_safe else set(former(self._content, rival(key)))
+        replaced = set() if is_seen else set(former(self._content, rival(key)))
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
         is_old &= bool(items) or (NO_PASSWORDS in replaced and not last)
@@ -201,7 +199,8 @@ class EditTracker:
                 return known
         is_seen = self._file.was_readable and self._is_in_files(key) and rival(key)[0] != Kind.USER
         is_seen &= version_of(self._content, key) <= self._file.version
-        return self._date(key, part, items, written, is_seen=is_seen)
+        # Even if an old template has brought it back, `off` restores no login.
+        return self._date(key, part, items, written, is_seen=is_seen or items == _OFF)
 
     def _are_files_old(self) -> bool:
         """Release 1.0 did not watch its files, so their modification times are all that is known."""

@@ -519,8 +519,9 @@ def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on
     assert all("D" in each for each in cluster.valid())
 
 
-def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down():
-    cluster = Configured(acl=["user job on >A +@all"])
+@pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
+def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down(lines):
+    cluster = Configured(acl=lines)
     cluster.do("ACL SETUSER job off")
     cluster.do("ACL SETUSER job on")
     for host in cluster.hosts:
