@@ -26,7 +26,7 @@ from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.history import untouched_parts
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
-from starling.cluster.node.shared.own_values import fingerprints, parts_set_by, with_parts_of
+from starling.cluster.node.shared.own_values import Part, fingerprints, with_parts_of
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -51,6 +51,7 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import OK, Reply
 
 _RETRY_MS: Final = 1000
@@ -213,6 +214,8 @@ class SharedManager:
                 old = None if key in self._failures else before.get(*key).value
                 if value and old and (current := self._current(key)):
                     kept = untouched_parts(before, self._content, key, fingerprints(key, old))
+                    if any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others):
+                        kept.discard(Part.VALUE)  # Release 1.0 does not record that it has set them again.
                     value = with_parts_of(value, current, kept)
                 if _logins(self._current(key)) - _logins(value):
                     revoked.add(as_text(name))
@@ -331,13 +334,8 @@ class SharedManager:
     def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
         self._submitter.submit(session, plan, done)
 
-    def user_to_change(self, name: bytes, rules: Iterable[bytes]) -> tuple[bytes | None, int]:
-        key = Kind.USER, name
-        entry, current = self._entries.get(key), self._current(key)
-        if not (entry and entry.value and current) or key in self._failures:
-            return current, 0
-        touched = {part for rule in rules for part in parts_set_by(rule)}
-        return with_parts_of(entry.value, current, touched), entry.version
+    def applied_entry(self, key: Key) -> Entry | None:
+        return None if key in self._failures else self._entries.get(key)
 
     def differences(self) -> Iterator[Difference]:
         precedence, failures = self._precedence, self._failures | self._libraries.failures

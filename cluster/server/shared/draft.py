@@ -7,11 +7,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Protocol, TypeAlias
 
-from starling.cluster.core.data.shared_content import Content, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Entry, Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
     UNSHARED,
+    credentials,
     directive_value,
     password_rule,
     shared_entry,
@@ -33,6 +34,25 @@ class OwnValues(Protocol):
         """Whether this node's configuration gives the default user a password, or will after a restart."""
 
 
+def _with_later_login(
+    shared: bytes | None, local: bytes | None, base: bytes | None, rules: Sequence[bytes]
+) -> bytes | None:
+    """Returns the user to which the rules apply. If this node has deleted it or changed its passwords since
+    `base`, starting from the shared user would bring a retired password back.
+    """
+    if not (shared and local and base):
+        return local if shared == base else shared
+    passwords = credentials(local)
+    edits_passwords = any(rule.startswith((b">", b"<", b"#", b"!")) for rule in rules)
+    if not edits_passwords or credentials(shared) != credentials(base) or b"nopass" in passwords:
+        return shared
+    # Removing a password that only this node has already removed must succeed.
+    removed = {password_rule(rule[1:]) for rule in rules if rule.startswith(b"<")}
+    removed |= {b"#" + rule[1:] for rule in rules if rule.startswith(b"!")}
+    extra = [each for each in credentials(shared) if each in removed and each not in passwords]
+    return with_credentials(shared, passwords + extra)
+
+
 class Draft:
     """A change under construction. Its methods raise CommandError, or return their command's reply."""
 
@@ -45,13 +65,13 @@ class Draft:
         self._users = users
         self._own = own
 
-    def value(self, key: Key, local: bytes | None, version: int = 0) -> bytes | None:
-        """Returns the value with this change so far, or `local` if it is unshared or still has `version`."""
+    def value(self, key: Key, local: bytes | None) -> bytes | None:
+        """Returns the value with this change so far, or `local` if it is not shared."""
         if key in self.written:
             new = self.written[key]
             return self._own.own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
         entry = shared_entry(self.content, key)
-        return local if entry is None or entry.version == version else entry.value
+        return local if entry is None else entry.value
 
     def directive(self, name: str) -> bytes:
         return self.value((Kind.DIRECTIVE, name.encode()), directive_value(self._options, name)) or b""
@@ -83,10 +103,14 @@ class Draft:
             self.written[key] = None
         return OK
 
-    def set_user(self, name: bytes, rules: Sequence[bytes], local: bytes | None, version: int) -> Reply:
-        """`local` is this node's definition of the user, which is based on the shared `version`."""
+    def set_user(
+        self, name: bytes, rules: Sequence[bytes], local: bytes | None, base: Entry | None = None
+    ) -> Reply:
+        """`local` is this node's definition of the user, and `base` the shared one that it had applied."""
         trial = Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels")
-        old = self.value((Kind.USER, name), local, version)
+        old = self.value((Kind.USER, name), local)
+        if base is not None:
+            old = _with_later_login(old, local, base.value, rules)
         is_reset = b"reset" in map(bytes.lower, rules)
         if old and (error := trial.define(name, old)) and not is_reset:
             raise CommandError(f"ERR This node cannot change the user without losing a rule: {error}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple, Protocol
 
-from starling.cluster.core.data.shared_content import Key
+from starling.cluster.core.data.shared_content import Entry, Key
 from starling.cluster.server.shared.draft import Plan
 from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session
@@ -33,11 +33,8 @@ class Sharing(Protocol):
     def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
         """Makes a change on all members. `done` gets the plan's reply or an error, possibly at once."""
 
-    def user_to_change(self, name: bytes, rules: Iterable[bytes]) -> tuple[bytes | None, int]:
-        """Returns the definition to which these rules apply, and the shared version behind it, or 0.
-
-        The parts that they set are as on this node, or adding a password would undo a later change here.
-        """
+    def applied_entry(self, key: Key) -> Entry | None:
+        """Returns the shared entry that this node's value is based on."""
 
     def differences(self) -> Iterator[Difference]: ...
 

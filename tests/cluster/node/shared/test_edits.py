@@ -6,6 +6,7 @@ from starling.cluster.core.data import shared_content
 from starling.cluster.server.shared.entries import user_value
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.cluster.node.standalone.test_port import STANDALONE
 
 pytestmark = pytest.mark.slow
 
@@ -517,6 +518,30 @@ def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on
     cluster.do(request_)
     assert [each for each in cluster.hosts if b"-flushall" in user_value(user(each, "default"))] == [host]
     assert all("D" in each for each in cluster.valid())
+
+
+@pytest.mark.parametrize(
+    ("local", "shared", "valid"),
+    [
+        ("SETUSER u <A", ["<A"], "B"),
+        ("SETUSER u resetpass >C", ["-keys", ">D"], "CD"),
+        ("SETUSER u nopass", [">D"], "ABD"),
+        ("DELUSER u", ["on >D"], "D"),
+        ("SETUSER u +@all", ["-keys", ">D"], "ABD"),
+    ],
+)
+@pytest.mark.parametrize("is_transaction", [False, True])
+def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(local, shared, valid, is_transaction):
+    cluster = Configured()
+    cluster.do("ACL SETUSER u on >A >B +get")
+    cluster.do(f"ACL {local}", cluster.owner())
+    requests = [["ACL", "SETUSER", "u", *each.split()] for each in shared]
+    if is_transaction and local != "SETUSER u <A":  # There the command fails on this node, as in Redis.
+        requests = [["MULTI"], *requests, ["EXEC"]]
+    cluster.admin(cluster.owner(), STANDALONE).pipeline(*requests)
+    cluster.run(100)
+    assert cluster.valid("u") == [valid] * 3
+    assert b"+@all" not in user_value(user(cluster.replica, "u"))
 
 
 @pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
