@@ -57,6 +57,7 @@ class AofRewriter:
         self._aof = aof
         self._folder = aof.folder
         self._rdb = rdb
+        self._dir = self._options.dir
         rdb.is_rewriting = lambda: self.is_running
         rdb.free_disk = aof.backlog.free_disk
         aof.has_child = lambda: rdb.children.is_running
@@ -191,6 +192,9 @@ class AofRewriter:
 
     def dir_changed(self) -> None:
         """Starts a running rewrite again, because its base file would stay in the old directory."""
+        before, self._dir = self._dir, self._options.dir
+        if before == self._dir:
+            return
         self.is_scheduled |= self.is_running
         self._forget_old_files()
         if not self.is_installing:

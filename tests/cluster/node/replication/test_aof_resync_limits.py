@@ -318,3 +318,13 @@ def test_a_failed_save_deletes_no_file_of_another_directory():
     fill_disk_while_it_has(primary.disk, foreign)
     assert primary.call("SAVE") != b"OK"
     assert foreign in primary.disk.contents
+
+
+def test_setting_the_same_directory_leaks_no_retained_file():
+    cluster, (primary, replica) = standalone(2, appendonly="yes", enable_protected_configs="yes")
+    assert primary.call("CONFIG", "SET", "dir", ".") == b"OK"
+    replicate(cluster, replica, primary)
+    old = retain_file(cluster, primary, replica)
+    assert primary.call("CONFIG", "SET", "dir", ".", "repl-backlog-aof-size", "0") == b"OK"
+    primary.call("INCR", "n")
+    cluster.until(lambda: old not in primary.disk.contents, 2000)
