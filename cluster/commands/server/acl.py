@@ -8,7 +8,7 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
-from starling.cluster.core.data.shared_content import Kind
+from starling.cluster.core.data.shared_content import Entry, Kind
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.server.shared.entries import ACL_SAVED_BY, user_value
@@ -114,9 +114,18 @@ def acl_setuser(ctx: Context, name: bytes, *rules: bytes) -> Reply:
 
 def plan_setuser(ctx: Context, args: tuple[bytes, ...]) -> Plan:
     sharing, name, rules = ctx.server.sharing, args[0], args[1:]
-    local = user_value(ctx.server.users.get(name))
-    base = sharing.applied_entry((Kind.USER, name)) if sharing else None
-    return lambda draft: draft.set_user(name, rules, local, base)
+
+    def state() -> tuple[bytes | None, Entry | None]:
+        base = sharing.applied_entry((Kind.USER, name)) if sharing else None
+        return user_value(ctx.server.users.get(name)), base
+
+    before = state()  # A transaction runs the command on this node first.
+
+    def plan(draft: Draft) -> Reply:
+        now = state()
+        return draft.set_user(name, rules, *(before if now[1] == before[1] else now))
+
+    return plan
 
 
 def _set_user(ctx: Context, name: bytes, rules: tuple[bytes, ...]) -> Reply:

@@ -109,7 +109,7 @@ class Draft:
         """`local` is this node's definition of the user, and `base` the shared one that it had applied."""
         trial = Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels")
         old = self.value((Kind.USER, name), local)
-        if base is not None:
+        if base is not None and base == shared_entry(self.content, (Kind.USER, name)):
             old = _with_later_login(old, local, base.value, rules)
         is_reset = b"reset" in map(bytes.lower, rules)
         if old and (error := trial.define(name, old)) and not is_reset:

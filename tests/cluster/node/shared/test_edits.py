@@ -544,6 +544,22 @@ def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(local, sha
     assert b"+@all" not in user_value(user(cluster.replica, "u"))
 
 
+@pytest.mark.parametrize(
+    ("shared", "valid"), [("SETUSER u resetpass >A", "AC"), ("DELUSER u", "C"), ("SETUSER u +get", "BC")]
+)
+def test_a_change_that_waits_for_another_takes_the_login_that_remains(shared, valid):
+    cluster = Configured()
+    cluster.do("ACL SETUSER u on >A")
+    if shared == "DELUSER u":
+        cluster.do("ACL DELUSER u")
+    cluster.do("ACL SETUSER u on resetpass >B", cluster.owner())
+    first, second = (cluster.admin(cluster.owner(), STANDALONE) for _ in range(2))
+    first.send("ACL", *shared.split())
+    cluster.until(lambda: cluster.owner().node.shared._submitter.queue, 1000)
+    assert second.call("ACL", "SETUSER", "u", "on", ">C") == b"OK"
+    assert cluster.valid("u") == [valid] * 3
+
+
 @pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
 def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down(lines):
     cluster = Configured(acl=lines)
