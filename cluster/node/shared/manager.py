@@ -26,7 +26,7 @@ from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.history import untouched_parts
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
-from starling.cluster.node.shared.own_values import Part, fingerprints, with_parts_of
+from starling.cluster.node.shared.own_values import fingerprints, with_parts_of
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -207,15 +207,15 @@ class SharedManager:
 
     def _apply(self, keys: list[Key], before: Content = EMPTY) -> None:
         revoked = set()
+        # Release 1.0 does not record which parts of a user it has set again, so no local one may stay.
+        has_older_member = any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others)
         for key in keys:
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
-                old = None if key in self._failures else before.get(*key).value
+                old = None if has_older_member or key in self._failures else before.get(*key).value
                 if value and old and (current := self._current(key)):
                     kept = untouched_parts(before, self._content, key, fingerprints(key, old))
-                    if any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others):
-                        kept.discard(Part.VALUE)  # Release 1.0 does not record that it has set them again.
                     value = with_parts_of(value, current, kept)
                 if _logins(self._current(key)) - _logins(value):
                     revoked.add(as_text(name))

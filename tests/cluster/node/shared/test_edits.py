@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.core.data import shared_content
 from starling.cluster.server.shared.entries import user_value
+from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.cluster.node.standalone.test_port import STANDALONE
@@ -558,6 +559,15 @@ def test_a_change_that_waits_for_another_takes_the_login_that_remains(shared, va
     cluster.until(lambda: cluster.owner().node.shared._submitter.queue, 1000)
     assert second.call("ACL", "SETUSER", "u", "on", ">C") == b"OK"
     assert cluster.valid("u") == [valid] * 3
+
+
+def test_no_local_part_outlasts_a_shared_change_while_a_member_runs_1_0():
+    cluster = Configured()
+    cluster.do("ACL SETUSER u on >A")
+    cluster.do("ACL SETUSER u >B", cluster.replica)
+    cluster.replica.core.peers[cluster.owner().node_id].capabilities &= ~Capability.PASSWORD_CHECK
+    cluster.do("ACL SETUSER u +get")
+    assert cluster.valid("u") == ["A"] * 3
 
 
 @pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
