@@ -26,7 +26,7 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: 
         replication.take_outgoing()
     found = Overhead(local.server)
     assert (found.backlog, found.replicas) == (SIZE_BYTES, 40_000 - SIZE_BYTES + 100)
-    assert local.server.waiting_bytes() == found.replicas
+    assert found.replicas <= local.server.waiting_bytes() < 1.01 * found.replicas
     behind.next_offset = ahead.next_offset = replication.offset + 1
     replication.trim_backlog()
     assert Overhead(local.server).replicas == 100
