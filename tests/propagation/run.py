@@ -258,7 +258,8 @@ class Run:
         self._check_log(host.world)
         source = self._source(host)
         options = self._cluster.options(appendonly="yes" if host.node.options.appendonly else "no")
-        if source and host.node.core is None:
+        # A primary that stopped during FAILOVER already names its replica, which has not taken over.
+        if source and host.node.core is None and self._source(source) is not host:
             options.set("replicaof", [source.host, str(PORT)])
         with patch.object(self._cluster, "options", return_value=options):
             host.start()
