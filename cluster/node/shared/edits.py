@@ -219,8 +219,10 @@ class EditTracker:
         # The first upgraded node lists its edit, which makes the others' shared file the newer one.
         are_files_old &= not is_listed(self._content, version_of(self._content, key))
         # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
-        if rival(key)[0] == Kind.USER or (are_files_old and self._is_in_files(key)):
-            return {part: Dated(each.fingerprints) for part, each in dates.items()}
+        is_user = rival(key)[0] == Kind.USER
+        if is_user or (are_files_old and self._is_in_files(key)):
+            # Any save makes the shared file newer, so another member may know better of a directive.
+            return {part: Dated(each.fingerprints, is_certain=is_user) for part, each in dates.items()}
         return dates
 
     def caught_up(self, own: Mapping[Key, bytes]) -> None:

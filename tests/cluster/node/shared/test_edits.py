@@ -1,8 +1,11 @@
 """Tests that an edit of the configuration wins if it is the latest change, and only then."""
 
+import json
+
 import pytest
 
 from starling.cluster.core.data import shared_content
+from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.server.shared.entries import user_value
 from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.shared.cluster import differences, user
@@ -599,3 +602,18 @@ def test_a_deleted_user_of_the_files_stays_deleted_after_its_tombstone_is_droppe
     cluster.edit("user old ", "on >B +@all", ACL)
     cluster.do("ACL LOAD")
     assert cluster.valid("old") == ["B"] * 3
+
+
+def test_an_edit_under_1_0_applies_if_only_some_members_can_date_it(monkeypatch):
+    cluster = Configured("timeout 1")
+    cluster.do("CONFIG SET timeout 2")
+    cluster.edit("timeout ", "3")
+    for host in cluster.hosts:
+        cluster.stop(host, "crash")
+        own = json.loads(bytes(host.disk.contents["nodes.conf.own"]))
+        del own["loaded"]
+        host.disk.contents["nodes.conf.own"] = json.dumps(own).encode()
+        monkeypatch.setattr(ConfigSources, "are_older_than", lambda *_, old=host is cluster.hosts[0]: old)
+        cluster.restart_with(host)
+        assert host.node.shared._precedence.file.is_from_1_0
+    cluster.until(lambda: all(host.node.options.timeout == 3 for host in cluster.hosts), 5000)
