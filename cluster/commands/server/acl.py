@@ -11,7 +11,7 @@ from starling.cluster.commands.sharing import share_afterwards, share_or_run, sh
 from starling.cluster.core.data.shared_content import Entry, Kind
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
-from starling.cluster.server.shared.entries import ACL_SAVED_BY, user_value
+from starling.cluster.server.shared.entries import ACL_SAVED_BY, credentials, user_value
 from starling.cluster.session.acl.rules import (
     CATEGORIES,
     channels_text,
@@ -122,8 +122,10 @@ def plan_setuser(ctx: Context, args: tuple[bytes, ...]) -> Plan:
     before = state()  # A transaction runs the command on this node first.
 
     def plan(draft: Draft) -> Reply:
-        now = state()
-        return draft.set_user(name, rules, *(before if now[1] == before[1] else now))
+        local, base = state()
+        # A change that came first may have replaced the local passwords.
+        is_replaced = base is not None and base != before[1] and credentials(local) == credentials(base.value)
+        return draft.set_user(name, rules, local if is_replaced else before[0], base)
 
     return plan
 
