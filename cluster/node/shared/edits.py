@@ -431,7 +431,9 @@ class EditTracker:
             self._file.loaded[key] = dict(dates)
         return bool(edited)
 
-    def follow(self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None]) -> None:
+    def follow(
+        self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None], *, keeps_parts: bool
+    ) -> None:
         """Outdates what a new version replaces. `in_force` returns the node's values before that version."""
         before = self._content
         if content is before:
@@ -446,7 +448,7 @@ class EditTracker:
                 old = _shared(before, key) or current
                 is_own = was_adopted_from(content, key, version, node_id)
                 exempt = self._later_edits(key, old, current, _shared(content, key)) if is_own else []
-                untouched = untouched_parts(before, content, rival(key), old)
+                untouched = untouched_parts(before, content, rival(key), old) if keeps_parts else set()
                 untouched -= self.overridden(rival(key), current)
                 self._outdate(
                     key, content, untouched, exempt, self.shadowed(key, current, _shared(content, key))

@@ -166,9 +166,15 @@ class SharedManager:
 
     # Applying
 
+    def _keeps_parts(self) -> bool:
+        """Whether a node may keep its own parts of a user that a change seems to leave alone. Release 1.0
+        does not record which it has set again.
+        """
+        return not any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others)
+
     def _update(self) -> None:
         shared, tracker = self._core.shared, self._precedence.tracker
-        tracker.follow(shared.content, self._core.me.node_id, self._current)
+        tracker.follow(shared.content, self._core.me.node_id, self._current, keeps_parts=self._keeps_parts())
         is_loaded = self._host.data_set.is_loaded
         is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
@@ -207,13 +213,12 @@ class SharedManager:
 
     def _apply(self, keys: list[Key], before: Content = EMPTY) -> None:
         revoked = set()
-        # Release 1.0 does not record which parts of a user it has set again, so no local one may stay.
-        has_older_member = any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others)
+        keeps_parts = self._keeps_parts()
         for key in keys:
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
-                old = None if has_older_member or key in self._failures else before.get(*key).value
+                old = before.get(*key).value if keeps_parts and key not in self._failures else None
                 if value and old and (current := self._current(key)):
                     kept = untouched_parts(before, self._content, key, fingerprints(key, old))
                     value = with_parts_of(value, current, kept)
