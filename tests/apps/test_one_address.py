@@ -1,7 +1,6 @@
 """Plain clients with default settings use one address of a sharded cluster while it changes."""
 
 from collections import Counter
-from contextlib import suppress
 
 import pytest
 import redis
@@ -76,8 +75,10 @@ def test_clients_stay_connected_when_another_node_s_primary_is_killed():
         assert app.client.wait(1, 0) == 1
         victim.kill()
         # Only a request that is sent before the entry node notices can fail.
-        with suppress(redis.exceptions.ResponseError):
+        try:
             app.client.get(KEYS[0])
+        except redis.exceptions.ResponseError as error:
+            assert "It may have been applied" in str(error)
         app.use_redis_py()
         app.use_django()
         assert app.connection_ids() == ids

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.server.overhead import Overhead
 from starling.cluster.session.session import SESSION_BYTES
@@ -26,7 +27,7 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: 
         replication.take_outgoing()
     found = Overhead(local.server)
     assert (found.backlog, found.replicas) == (SIZE_BYTES, 40_000 - SIZE_BYTES + 100)
-    assert found.replicas <= local.server.waiting_bytes() < 1.01 * found.replicas
+    assert local.server.waiting_bytes() == found.replicas + found.replicas // BLOCK_OVERHEAD_SHARE
     behind.next_offset = ahead.next_offset = replication.offset + 1
     replication.trim_backlog()
     assert Overhead(local.server).replicas == 100
