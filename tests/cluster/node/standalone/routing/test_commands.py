@@ -199,7 +199,6 @@ def test_resetstat_covers_the_primary_that_info_describes(cluster):
         assert client.info()["keyspace_misses"] == "0"
 
 
-@pytest.mark.slow
 def test_a_scan_cursor_survives_parsing_as_a_javascript_number():
     client, keys = Routed().plain(), {b"{t}%d" % number for number in range(9000)}
     client.call("MSET", *(arg for key in sorted(keys) for arg in (key, 1)))
