@@ -19,7 +19,7 @@ from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.tools import command_table
 from starling.tools.admin.access import access
-from starling.tools.subcommands import app, load_simulator
+from starling.tools.subcommands import application
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 
@@ -143,8 +143,7 @@ def _values(option: kinds.Option[Any]) -> str:
 
 def subcommands() -> dict[str, Any]:
     """Returns the subcommands of `starling` by name. Their classes are private to typer, hence `Any`."""
-    load_simulator()
-    root: Any = typer.main.get_command(app)
+    root: Any = typer.main.get_command(application(with_simulator=True))
     return dict(root.commands)
 
 

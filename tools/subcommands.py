@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import platform
+from importlib import import_module
 from typing import Annotated, Any
 
 import typer
@@ -11,21 +12,24 @@ from typer.core import TyperGroup
 
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import IS_COMPILED
-from starling.tools.admin.autopilot.subcommands import app as autopilot_app
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.nodes.preflight import with_directive
-from starling.tools.admin.settings.subcommands import app as settings_app
-from starling.tools.admin.subcommands import app as admin_app
 from starling.tools.admin.urls import redacted
-from starling.tools.backup.subcommands import app as backup_app
-from starling.tools.bench.subcommands import app as bench_app
-from starling.tools.chaos.subcommands import app as chaos_app
-from starling.tools.check_files import app as check_files_app
-from starling.tools.dashboard.subcommands import app as dashboard_app
 from starling.tools.output import print_error
-from starling.tools.top.subcommands import app as top_app
-from starling.tools.up.subcommands import app as up_app
 
+_MODULES = (
+    "up.subcommands",
+    "admin.autopilot.subcommands",
+    "admin.subcommands",
+    "admin.settings.subcommands",
+    "backup.subcommands",
+    "top.subcommands",
+    "dashboard.subcommands",
+    "bench.subcommands",
+    "chaos.subcommands",
+    "check_files",
+)
+"""The modules that have subcommands in their `app`, in the order of the help."""
 _SIM = "Simulate clusters deterministically, running the production code on virtual time."
 
 
@@ -40,30 +44,6 @@ class _Subcommands(TyperGroup):
             raise
 
 
-app = typer.Typer(
-    name="starling",
-    cls=_Subcommands,
-    help="A decentralised, Redis-Cluster-compatible key-value store.",
-    no_args_is_help=True,
-    add_completion=False,
-    rich_markup_mode=None,  # Plain help: the Rich layout truncates long flag names.
-    pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
-)
-
-app.add_typer(up_app)
-app.add_typer(autopilot_app)
-app.add_typer(admin_app)
-app.add_typer(settings_app)
-app.add_typer(backup_app)
-app.add_typer(top_app)
-app.add_typer(dashboard_app)
-app.add_typer(bench_app)
-app.add_typer(chaos_app)
-app.add_typer(check_files_app)
-app.add_typer(typer.Typer(), name="sim", help=_SIM)
-
-
 def _print_version(is_wanted: bool) -> None:
     if is_wanted:
         build = "compiled" if IS_COMPILED else "pure-Python"
@@ -72,7 +52,6 @@ def _print_version(is_wanted: bool) -> None:
         raise typer.Exit
 
 
-@app.callback()
 def options(
     version: Annotated[
         bool,
@@ -84,24 +63,59 @@ def options(
     """Declares the options that come before a subcommand."""
 
 
-@app.command("node", help="Run one node. It takes the same arguments as redis-server.")
 def node() -> None:
     """An empty command that lists `node` in `starling --help`. tools/cli.py starts the node itself, without
     loading this module.
     """
 
 
-def load_simulator() -> None:
-    """Replaces the placeholder for `starling sim` with the real one, which imports the whole server."""
-    from starling.tools.sim.subcommands import app as sim_app
+def _app_of(module: str) -> typer.Typer:
+    app: typer.Typer = import_module(f"starling.tools.{module}").app
+    return app
 
-    app.add_typer(sim_app, name="sim", help=_SIM)
+
+def _without_subcommands() -> typer.Typer:
+    return typer.Typer(
+        name="starling",
+        cls=_Subcommands,
+        callback=options,
+        help="A decentralised, Redis-Cluster-compatible key-value store.",
+        no_args_is_help=True,
+        add_completion=False,
+        rich_markup_mode=None,  # Plain help: the Rich layout truncates long flag names.
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+
+
+def application(*, with_simulator: bool = False) -> typer.Typer:
+    """Returns all subcommands. `sim` is a placeholder by default, because it imports the whole server."""
+    app = _without_subcommands()
+    app.command(help="Run one node. It takes the same arguments as redis-server.")(node)
+    for module in _MODULES:
+        app.add_typer(_app_of(module))
+    app.add_typer(_app_of("sim.subcommands") if with_simulator else typer.Typer(), name="sim", help=_SIM)
+    return app
+
+
+def _application_for(name: str) -> typer.Typer:
+    """Returns only the subcommand `name` if there is one. Loading all would double the time to start."""
+    app = _without_subcommands()
+    for each in map(_app_of, _MODULES):
+        app.registered_groups = [group for group in each.registered_groups if group.name == name]
+        app.registered_commands = [
+            command
+            for command in each.registered_commands
+            if (command.name or getattr(command.callback, "__name__", "")) == name
+        ]
+        if app.registered_groups or app.registered_commands:
+            return app
+    return application(with_simulator=name == "sim")
 
 
 def run(args: list[str]) -> int:
     """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr."""
-    if args[:1] == ["sim"]:
-        load_simulator()  # Only when it is used, so that the other subcommands start quickly.
+    app = _application_for(args[0] if args else "")
     # Silence redis-py, which logs every failed attempt, dozens per second, and would bury the output.
     logging.getLogger("redis").addHandler(logging.NullHandler())
     try:

@@ -20,9 +20,18 @@ def test_help_lists_every_subcommand(starling) -> None:
 
 
 @pytest.mark.slow
-def test_importing_the_subcommands_does_not_import_the_server_or_textual() -> None:
-    modules = output_of(sys.executable, "-c", "import sys, starling.tools.subcommands; print(*sys.modules)")
-    assert not {"starling.cluster.server", "textual"} & {*modules.split()}
+@pytest.mark.parametrize(
+    ("args", "unused"),
+    [
+        (["--help"], {"starling.tools.sim.subcommands", "textual"}),
+        (["check", "--help"], {"starling.tools.bench"}),
+    ],
+)
+def test_only_what_a_subcommand_needs_is_imported(args: list[str], unused: set[str]) -> None:
+    program = f"import sys; from starling.tools.cli import main; main({args}); print(*sys.modules)"
+    modules = {*output_of(sys.executable, "-c", program).split()}
+    assert "starling.tools.admin.subcommands" in modules
+    assert not {"starling.cluster.server", *unused} & modules
 
 
 @pytest.mark.parametrize("args", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]])

@@ -17,7 +17,8 @@ from starling.tools.admin.client import Access, AdminError
 from starling.tools.up.processes import environment
 
 _RUN_ARGS_FROM_STDIN = (
-    "import json, sys; from starling.tools.subcommands import run; sys.exit(run(json.load(sys.stdin)))"
+    "import json, sys; from starling.tools.subcommands import application, run; application(); "
+    "sys.exit(run(json.load(sys.stdin)))"
 )
 _FINISH_S = 90.0
 """How long to wait for an admin tool to exit: longer than a MIGRATE timeout and than the tool's retries."""
