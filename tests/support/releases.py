@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import atexit
 import compileall
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
-from functools import cache
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -46,14 +44,16 @@ def unpack(commit: str, folder: Path, *paths: str) -> None:
     subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
 
 
-@cache
 def _with_bytecode(commit: str) -> Path:
-    """Unpacks a release once per process. Nodes that start together would each compile its modules."""
-    folder = Path(tempfile.mkdtemp(prefix="starling-release-"))
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    unpack(commit, folder, *_PACKAGES)
-    for name in ("cluster", "protocol"):
-        compileall.compile_dir(folder / name, quiet=1)
+    """Unpacks a release once per virtual environment. Nodes that start together would each compile it."""
+    folder = Path(sys.prefix) / f"starling-{commit}"
+    if not folder.exists():
+        with tempfile.TemporaryDirectory(dir=sys.prefix) as temporary:
+            unpack(commit, Path(temporary), *_PACKAGES)
+            for name in ("cluster", "protocol"):
+                compileall.compile_dir(Path(temporary, name), quiet=1)
+            with suppress(OSError):  # Another worker was faster.
+                Path(temporary).rename(folder)
     return folder
 
 
