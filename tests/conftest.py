@@ -63,8 +63,13 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Marks the tests that run real servers as slow. Others that take over 0.5 s mark themselves."""
+    """Marks the tests that run real servers as slow. Others that take over 0.5 s mark themselves.
+
+    Each file of tests/e2e runs on one worker, so that its tests share their cluster.
+    """
     for item in items:
+        if item.path.parent.name == "e2e":
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
         markers = {marker.name for marker in item.iter_markers()}
         has_servers = markers & {"e2e", "parity"} or "real_server" in getattr(item, "fixturenames", ())
         if (has_servers or not SLOW_FOLDERS.isdisjoint(item.path.parents)) and "smoke" not in markers:

@@ -15,7 +15,7 @@ from tests.conftest import REQUIRED
 from tests.e2e.cluster import RunningCluster
 from tests.support.process import output_of
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
 
 PROGRAMS = Path(__file__).parent / "programs"
 NODE_PACKAGES = Path(sys.prefix) / "node"

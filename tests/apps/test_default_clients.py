@@ -15,7 +15,7 @@ from starling.tools.admin.client import Client
 from tests.apps.test_apps import PROGRAMS, javascript_environment
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
 
 STABLE, MOVING, FAILING = "bar", "b", "foo"
 """Keys whose slot stays on the first primary, leaves the first primary, and is failed over."""

@@ -11,7 +11,7 @@ import redis
 
 from tests.support.process import ROOT, Start, ready
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
 
 EXAMPLES = ROOT / "docs" / "examples"
 LIBRARIES = [arg for path in sorted(EXAMPLES.glob("*.py")) for arg in ("--load-library", str(path))]

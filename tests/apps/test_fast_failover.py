@@ -18,7 +18,7 @@ from tests.apps.test_apps import PROGRAMS, javascript_environment
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import NODE_TIMEOUT_MS, TAGS, Shard
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
 
 GIVE_UP_S = 20
 

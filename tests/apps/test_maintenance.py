@@ -6,7 +6,7 @@ from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
 
 KEY, OTHER_KEY = "foo", "bar"
 

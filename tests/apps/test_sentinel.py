@@ -16,7 +16,7 @@ from tests.support.oracle import Connection
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(600)]
 
 HOST, NAME, PASSWORD = "127.0.0.1", "mymaster", "secret"
 

@@ -24,7 +24,7 @@ from tests.support.peers import peer_program
 from tests.support.process import output_of
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]
 
 FOLDER = PROGRAMS / "failover"
 KILLS = int(os.environ.get("STARLING_APP_KILLS", "0"))

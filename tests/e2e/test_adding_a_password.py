@@ -6,7 +6,7 @@ import redis
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def test_replicas_with_the_password_get_the_writes_of_a_primary_without_it(tmp_path, by_tls):

@@ -17,7 +17,7 @@ from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture

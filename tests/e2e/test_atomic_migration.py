@@ -11,7 +11,7 @@ from tests.support.peers import peer_program
 from tests.support.process import output_of
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 KEYS = 3000
 
 

@@ -21,7 +21,7 @@ from tests.support.platforms import needs_network_faults
 from tests.support.recorder import Recording, saved
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_network_faults]
+pytestmark = [pytest.mark.e2e, needs_network_faults]
 
 FRAMES = int(os.environ.get("STARLING_BUS_FRAMES", "600"))
 AT_A_TIME = 50

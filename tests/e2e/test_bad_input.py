@@ -19,7 +19,7 @@ from tests.support import connecting
 from tests.support.connecting import HOST
 from tests.support.process import Start, ready
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("bad-input")]
+pytestmark = pytest.mark.e2e
 KEPT = {"b": b"in slot 3300", "c": b"in slot 7365", "a": b"in slot 15495"}
 """One key for each primary, in their order."""
 GROWTH_BYTES_MAX = 32 << 20

@@ -14,7 +14,7 @@ from tests.e2e.load import Appender
 from tests.e2e.managed import SeededCluster, phase
 from tests.support.waiting import repeating
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 OPTIONS = {"cluster-replicas": "0", "cluster-write-acks": "0", "appendonly": "no"}
 TAGS = [f"{{{number}}}" for number in range(3000) if key_slot(b"%d" % number) < 5461]

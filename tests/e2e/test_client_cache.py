@@ -15,7 +15,7 @@ from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Server
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 KEY, MISSING = "{a}key", "{a}missing"
 
 

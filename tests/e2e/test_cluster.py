@@ -18,7 +18,7 @@ from tests.e2e.cluster import NODE_TIMEOUT_MS, RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture(scope="module")

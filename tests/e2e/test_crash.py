@@ -24,7 +24,7 @@ from tests.e2e.cluster import SERVER_VARIABLE
 from tests.support.connecting import USES_TLS
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 CRASHES_VARIABLE = "STARLING_CRASHES"
 ROUNDS = int(os.environ.get(CRASHES_VARIABLE, "3"))

@@ -24,7 +24,7 @@ from tests.support.listener import serving
 from tests.support.process import CLI
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
+pytestmark = [pytest.mark.e2e, needs_browser]
 
 DASHBOARD = [*CLI, "dashboard"]
 

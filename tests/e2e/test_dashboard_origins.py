@@ -11,7 +11,7 @@ from tests.support.browser import browsing, needs_browser
 from tests.support.listener import serving
 from tests.tools.dashboard.test_server import FakePlay
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
+pytestmark = [pytest.mark.e2e, needs_browser]
 
 KILL = json.dumps({"name": "kill", "arguments": {"node": "7000"}})
 POST = """([url, body, token]) => fetch(url + "play", { method: "POST", body, headers: { "X-Token": token } })

@@ -24,7 +24,7 @@ from tests.support.process import client_of
 from tests.support.server_process import KINDS, STARLING, Launch, command_of
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 PADDING = "x" * 100
 LARGE = "0123456789" * 10_000
 NO_LIMIT = resource.RLIM_INFINITY

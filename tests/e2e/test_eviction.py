@@ -11,7 +11,7 @@ from starling.tools.up.ports import free_port
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 SLOT_0 = "{06S}"
 MESSAGE = bytes(100_000)

@@ -10,7 +10,7 @@ from tests.e2e import scenarios
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("failover")]
+pytestmark = pytest.mark.e2e
 
 
 @plain_and_tls

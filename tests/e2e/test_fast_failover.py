@@ -21,7 +21,7 @@ from tests.e2e.kill_times import TAGS, Shard
 from tests.support import releases
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 OPTIONS = {
     "cluster-fast-failover": "yes",

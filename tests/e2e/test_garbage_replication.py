@@ -23,7 +23,7 @@ from tests.support.process import Process, Start, ready
 from tests.support.rdb_files import DatabaseRecord, encode_file
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 ID = b"a" * 40
 FULL = b"+FULLRESYNC " + ID + b" 7\r\n"
 MARK = b"m" * 40

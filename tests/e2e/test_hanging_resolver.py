@@ -16,7 +16,6 @@ from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.xdist_group("e2e"),
     pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc"),
     needs_linux,
 ]

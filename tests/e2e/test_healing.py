@@ -13,7 +13,7 @@ from tests.support import releases
 from tests.support.connecting import USES_TLS
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("failover")]
+pytestmark = pytest.mark.e2e
 
 
 def is_primary(node):

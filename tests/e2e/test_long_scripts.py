@@ -6,7 +6,7 @@ from starling.tools.admin.client import ServerError
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("failover")]
+pytestmark = pytest.mark.e2e
 
 KEYS = ("{06S}a", "{06S}b")
 TRANSFER = """

@@ -21,7 +21,7 @@ from starling.tools.up.processes import environment
 from tests.e2e.load import Load
 from tests.support.process import CLI
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 ROUNDS = int(os.environ.get("STARLING_MIGRATION_KILLS", "1"))
 KEYS = [f"key:{number}" for number in range(3000)]

@@ -14,7 +14,7 @@ from tests.cluster.node.monitoring.http_client import Key, key, values
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def get(port: int, path: str, timeout_s: float = 10) -> tuple[int, str]:

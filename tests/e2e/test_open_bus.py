@@ -16,7 +16,7 @@ from tests.e2e.unsharded import UnshardedCluster
 from tests.support.releases import FIRST_SHARING, node_command
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 WARNING = "neither cluster-secret nor tls-cluster"
 

@@ -12,7 +12,7 @@ from tests.support.connecting import USES_TLS
 from tests.support.platforms import needs_network_faults
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 KEY = "7"
 

@@ -23,7 +23,7 @@ from tests.e2e.load import Appender
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 OLD, NEW = "the-old-password", "the-new-password"
 OPTIONS = {

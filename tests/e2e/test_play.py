@@ -12,7 +12,7 @@ from starling.tools.play.api import Description, Load, Playing, State
 from tests.e2e.test_dashboard import a_node, fed
 from tests.support.browser import browsing, needs_browser, playground
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
+pytestmark = [pytest.mark.e2e, needs_browser]
 
 
 def test_a_primary_is_killed_by_a_click_and_a_scene_is_played() -> None:

@@ -6,7 +6,7 @@ import redis
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def test_a_probe_works_during_the_load_and_a_retired_password_reaches_no_data(tmp_path, by_tls):

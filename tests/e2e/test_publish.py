@@ -11,7 +11,7 @@ from starling.tools.admin.members.form import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 CHANNEL = "{06S}news"
 """This channel hashes to slot 0, which the first node owns."""

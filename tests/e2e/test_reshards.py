@@ -9,7 +9,7 @@ from tests.conftest import needs_redis
 from tests.e2e import reshards
 from tests.e2e.cluster import RunningCluster
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_redis]
+pytestmark = [pytest.mark.e2e, needs_redis]
 SLOTS = 60
 
 

@@ -9,7 +9,7 @@ from starling.tools.cli import main
 from starling.tools.up.ports import free_port
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 120

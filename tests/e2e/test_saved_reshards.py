@@ -8,7 +8,7 @@ from starling.tools.admin.client import info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 KEYS = [f"key:{number}" for number in range(4000)]
 
 

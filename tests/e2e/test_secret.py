@@ -14,7 +14,7 @@ from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 OLD, NEW = "0123456789abcdef", "fedcba9876543210"
 

@@ -10,7 +10,7 @@ import redis
 from starling.tools.up.ports import free_port
 from tests.support.process import Process, Start
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def test_nodes_found_a_cluster_and_a_new_node_joins_it(start: Start, tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from tests.e2e.load import Appender
 from tests.e2e.managed import OPTIONS, TIMEOUT_S, ManagedView, SeededCluster, directives, phase
 from tests.support import releases
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 INTERVAL_S = 0.02
 

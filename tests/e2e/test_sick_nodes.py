@@ -12,7 +12,7 @@ from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 LOOP = "redis.call('FLUSHALL') redis.call('SET', 'partial', 1) while true do pcall(redis.call, 'PING') end"
 

@@ -13,7 +13,7 @@ from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 NODE_TIMEOUT_MS = 1000
 LIBRARY = '''

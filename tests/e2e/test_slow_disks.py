@@ -11,7 +11,7 @@ from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 60
 OPTIONS = {

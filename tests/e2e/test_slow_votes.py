@@ -7,7 +7,7 @@ from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def test_voters_with_hanging_disks_serve_clients_and_vote_once_they_recover(tmp_path):

@@ -8,7 +8,7 @@ from starling.tools.admin.members.form import link_is_up, view
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 def test_a_spare_replica_migrates_when_the_barrier_allows_it(cluster: RunningCluster) -> None:

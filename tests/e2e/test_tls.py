@@ -23,7 +23,7 @@ from tests.support.certificates import Certificates
 from tests.support.platforms import HAS_MALLINFO
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from starling.tools.up.ports import free_port
 from tests.support.certificates import Issued, install
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 HOST = "127.0.0.1"
 CA = Issued()

@@ -5,7 +5,7 @@ import pytest
 from tests.e2e.kill_times import kill_unsharded_primary
 from tests.e2e.unsharded import UnshardedCluster
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 
 def test_no_transaction_is_lost_torn_or_refused(tmp_path, by_tls):

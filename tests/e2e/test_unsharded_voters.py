@@ -15,7 +15,7 @@ from tests.support import releases
 from tests.support.platforms import needs_linux
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 UNSHARDED = {"cluster-unsharded": "yes", "cluster-shards": "0", "cluster-replicas": "2"}
 

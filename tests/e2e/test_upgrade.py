@@ -20,7 +20,7 @@ from tests.e2e.unsharded import UnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 NODE_TIMEOUT_S = 5
 OPTIONS = {

@@ -19,7 +19,7 @@ from tests.peers.workloads import EVERY_TYPE, FIELD_EXPIRY, LIBRARY, STREAM_STAT
 from tests.support import releases
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 FLUSHES = [("FLUSHALL",), ("FUNCTION", "FLUSH")]
 

@@ -12,7 +12,7 @@ from tests.e2e.test_upgrade import MixedSeededCluster, MixedUnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 OPTIONS = {"cluster-write-acks": "0", "requirepass": "retired"}
 FILE = (

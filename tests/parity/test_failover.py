@@ -9,7 +9,7 @@ import pytest
 from tests.support.server_process import KINDS, Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("replication")]
 
 
 @pytest.mark.parametrize("kinds", [KINDS, KINDS[::-1]], ids=KINDS)

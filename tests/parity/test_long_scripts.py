@@ -9,7 +9,7 @@ from tests.support.oracle import Connection
 from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("replication")]
 
 LIBRARY = """#!lua name=long
 redis.register_function('endless', function() while true do end end)

@@ -26,7 +26,11 @@ WRITES_BETWEEN_CUTS = 200
 SOON_MS = 300_000
 
 
-pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(300 + 2 * DURATION_S)]
+pytestmark = [
+    pytest.mark.parity,
+    pytest.mark.xdist_group("replication"),
+    pytest.mark.timeout(300 + 2 * DURATION_S),
+]
 
 
 @pytest.mark.parametrize("kinds", [KINDS, KINDS[::-1]], ids=KINDS)

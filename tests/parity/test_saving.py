@@ -13,7 +13,7 @@ from tests.support.oracle import Connection
 from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.xdist_group("e2e")
+pytestmark = pytest.mark.xdist_group("replication")
 SLOW = ("--save", "3600 1")
 LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
 """For Starling and for redis-server, a string size in bytes that takes that server a noticeable time to

@@ -9,7 +9,7 @@ from starling.cluster.spec.command import COMMANDS
 from tests.support.peers import NEWEST
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("replication")]
 
 CLUSTER = ("--cluster-enabled", "yes")
 SLOW_LOAD = ("--key-load-delay", "2000", "--loading-process-events-interval-bytes", "1024")

@@ -12,7 +12,7 @@ from starling.tools.up.local import HOST
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+pytestmark = pytest.mark.e2e
 
 SLOT, OTHER_SLOT = 4748, 3300
 KEYS = [f"{{t2}}{number}" for number in range(10)]
