@@ -81,6 +81,20 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+def _shares_a_cluster(item: pytest.Item) -> bool:
+    return any(marker.args == ("testing",) for marker in item.iter_markers("xdist_group"))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> object:
+    """Ends the session's fixtures after the group that uses `starling_cluster`, whose idle nodes would take a
+    quarter of a core for the rest of the run.
+    """
+    if nextitem is not None and _shares_a_cluster(item) and not _shares_a_cluster(nextitem):
+        return item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
+    return None
+
+
 @pytest.fixture(autouse=True)
 def _shadowed(request: pytest.FixtureRequest) -> Iterator[None]:
     """Compares each in-process node of the test with a shadow replica and AOF."""
