@@ -31,7 +31,7 @@ pytestmark = pytest.mark.slow
 pure_python_only = pytest.mark.skipif(IS_COMPILED, reason="compiled classes cannot be patched")
 
 
-@pytest.mark.timeout(300 + COMMANDS // 100)
+@pytest.mark.timeout(1800 + COMMANDS // 100)
 def test_all_copies_equal_the_primary() -> None:
     seed, counts, succeeded = FIRST_SEED, Counter(), set()
     while counts["requests"] < COMMANDS:

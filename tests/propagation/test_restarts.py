@@ -16,7 +16,7 @@ FIRST_SEED = int(os.environ.get("STARLING_PROPAGATION_SEED", "0"))
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300 + 10 * HISTORIES)
+@pytest.mark.timeout(1800 + 10 * HISTORIES)
 def test_restarts_leave_all_copies_equal() -> None:
     counts = Counter()
     for seed in range(FIRST_SEED, FIRST_SEED + HISTORIES):

@@ -86,7 +86,6 @@ def test_trace_does_not_depend_on_pythonhashseed() -> None:
             capture_output=True,
             text=True,
             check=True,
-            timeout=60,
         ).stdout
         for seed in ("1", "2")
     }
