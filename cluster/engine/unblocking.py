@@ -64,6 +64,8 @@ class Unblocker:
 
     def _serve(self, waiter: Waiter, db_key: DbKey) -> None:
         session = waiter.session
+        if session.close_after_reply or self._server.host.socket_state(session).is_closing:
+            return  # It would pop an element that nobody receives.
         refusal = self._check_again(waiter)
         if refusal is LATER:
             self._waiters.touch_at(db_key, 0)

@@ -41,7 +41,7 @@ def describe(ctx: Context, session: Session) -> bytes:
     queued = -1 if session.queue is None else len(session.queue)
     redirect = -1 if session.tracking is None else session.tracking.redirect
     unserved, unsent = session.buffers()
-    descriptor, writes, is_reading, _, _ = ctx.server.host.socket_state(session)
+    descriptor, writes, is_reading = ctx.server.host.socket_state(session)[:3]
     is_served = session is ctx.session or session.waiting is not None
     argv_bytes = sum(map(len, session.context.argv)) if is_served else 0
     return (

@@ -32,7 +32,7 @@ class Usage(NamedTuple):
 
 
 class SocketState(NamedTuple):
-    """The state of a client's socket, for CLIENT LIST. The defaults are for a client without a socket."""
+    """The state of a client's socket. The defaults are for a client without one."""
 
     descriptor: int = -1
     unsent_writes: int = 0
@@ -42,6 +42,8 @@ class SocketState(NamedTuple):
     """The part of the first queued buffer that is in memory, but does not wait for the peer to read."""
     has_output: bool = False
     """Whether anything is queued, even if the node has not tried to send it yet."""
+    is_closing: bool = False
+    """Whether further output is discarded. The engine learns of the close only later."""
 
 
 @value

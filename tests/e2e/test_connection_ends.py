@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import socket
+import struct
 import time
+from functools import partial
+from itertools import product
 from pathlib import Path
 
+import psutil
 import pytest
+import redis
 
 from starling.protocol.resp.primitives import encode_command
+from starling.testing import Cluster
 from tests.support import connecting
 from tests.support.process import Start, ready
 from tests.support.waiting import until
@@ -36,6 +42,44 @@ def test_requests_already_read_run_after_the_client_disconnects(start: Start, tm
         hasty.connect(path)
         hasty.sendall(LONG_PIPELINE)
     until("all writes", lambda: client.get("k") == "5")
+
+
+def push_after_a_worker_has_gone(pid, dial, ending, client, admins):
+    """The node is suspended, so that it reads the end of the connection and the push in one batch."""
+    node = psutil.Process(pid)
+    with dial() as worker, dial() as producer:
+        producer.sendall(b"DEL jobs {jobs}pushed\r\n")
+        producer.recv(100)
+        worker.sendall(b"CLIENT ID\r\nBLPOP jobs 0\r\n")
+        kill = b"CLIENT KILL ID %b" % worker.recv(100)[1:]
+        until("the worker to block", lambda: any(each.info()["blocked_clients"] for each in admins))
+        if ending == "reset":
+            worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        node.suspend()
+        until("the node to stop", lambda: node.status() == psutil.STATUS_STOPPED)
+        if ending != "kill":
+            worker.close()
+        producer.sendall((kill if ending == "kill" else b"") + b"LPUSH jobs job\r\nINCR {jobs}pushed\r\n")
+        node.resume()
+        until("the push", lambda: client.get("{jobs}pushed"))
+    assert client.llen("jobs") == 1, ending
+
+
+@pytest.mark.parametrize("ending", ["close", "reset", "kill"])
+def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
+    node, client = ready(start, "--save", "")
+    dial = partial(connecting.dial, client.get_connection_kwargs()["port"])
+    push_after_a_worker_has_gone(node.process.pid, dial, ending, client, [client])
+
+
+@pytest.mark.parametrize("shape", [{"unsharded": True}, {"one_address": True, "replicas": 0}], ids=str)
+def test_nor_does_one_on_any_standalone_port(shape) -> None:
+    with Cluster(node_timeout_ms=60_000, cluster_settle_ms=100, **shape) as cluster:
+        admins = [redis.Redis(node.host, node.port) for node in cluster.nodes]
+        for node, ending in product(cluster.nodes, ("close", "reset")):
+            address = node.host, node.standalone_port
+            dial = partial(socket.create_connection, address, 60)
+            push_after_a_worker_has_gone(node.pid, dial, ending, redis.Redis(*address), admins)
 
 
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:

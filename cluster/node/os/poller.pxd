@@ -66,6 +66,7 @@ cdef class SocketLink:
     cdef _finish(self)
     cpdef _end(self, reason)
     cdef _peer_closed(self)
+    cdef _cannot_receive(self, reason)
     cdef _enqueue(self, object data)
     @cython.locals(count=Py_ssize_t, size=Py_ssize_t)
     cdef _join_first(self)

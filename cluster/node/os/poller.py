@@ -58,7 +58,7 @@ Without retries, a slow reader would seem to make no progress until then.
 
 
 def _nothing() -> None:
-    """Does nothing. It is the default for the Poller's `before` and `after` callbacks."""
+    """Stands in for a callback that is not set."""
 
 
 def _has_any(ready: list[tuple[int, int]], descriptors: dict[int, Any]) -> bool:
@@ -329,13 +329,12 @@ class SocketLink:
 
     def socket_state(self) -> SocketState:
         unsent_writes = len(self._queue) if self._is_full else 0
-        retained_bytes, is_reading = 0, bool(self._watched & _READING)
-        if self._queue and type(self._queue[0]) is bytearray:
+        retained_bytes, is_reading, has_output = 0, bool(self._watched & _READING), bool(self._queue)
+        if has_output and type(self._queue[0]) is bytearray:
             retained_bytes = self._taken_bytes if self._is_full else len(self._queue[0])
         # CLIENT LIST asks for every client, and the constructor of a NamedTuple is interpreted.
-        return _new_tuple(
-            SocketState, (self._descriptor, unsent_writes, is_reading, retained_bytes, bool(self._queue))
-        )
+        state = self._descriptor, unsent_writes, is_reading, retained_bytes, has_output, self._is_ending
+        return _new_tuple(SocketState, state)
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.
@@ -364,7 +363,7 @@ class SocketLink:
             except BlockingIOError:
                 return
             except OSError as error:
-                self._end(reason_of(error))
+                self._cannot_receive(reason_of(error))
                 return
             except MemoryError as error:
                 self.fail(error)
@@ -457,6 +456,17 @@ class SocketLink:
         self.pause_reading()
         # isinstance() with the HalfCloseEndpoint protocol would cost as much as accepting the connection.
         getattr(self._endpoint, "peer_closed", self.close)()
+
+    def _cannot_receive(self, reason: str) -> None:
+        """Reports the end of the input at once, since closed() follows the other requests of this batch. A
+        relay must not pass those on while the primary still takes this client for blocked.
+        """
+        peer_closed = getattr(self._endpoint, "peer_closed", _nothing)
+        self._end(reason)
+        try:
+            peer_closed()
+        except Exception as error:
+            self.fail(error)
 
     def _cannot_send(self, reason: str) -> None:
         """Closes the connection after a failed write. If the connection's handler has paused reading, the

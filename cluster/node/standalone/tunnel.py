@@ -222,12 +222,14 @@ class Stream:
         return self._unsent_bytes
 
     def socket_state(self) -> SocketState:
-        """Returns the state for CLIENT LIST. All streams of a tunnel show its descriptor."""
+        """All streams of a tunnel show its descriptor."""
         descriptor = self._tunnel.link.socket_state().descriptor
         output, retained_bytes = self._output or (), 0
         if output and isinstance(buffer := output[0].obj, bytearray):
             retained_bytes = len(buffer) - len(output[0])  # The sent part stays in memory with the rest.
-        return SocketState(descriptor, len(output), not self._is_paused, retained_bytes)
+        return SocketState(
+            descriptor, len(output), not self._is_paused, retained_bytes, is_closing=self._ending == CLOSE
+        )
 
     def report_login(self, *, is_logged_in: bool) -> None:
         """Lets the relay, which parses no requests, know which clients to close first at its own limits."""

@@ -270,8 +270,10 @@ class SimLink:
         return self._unsent
 
     def socket_state(self) -> SocketState:
-        """Returns the state for CLIENT LIST. The peer's port stands in for a descriptor."""
-        return SocketState(self.peer_address[1], int(self._unsent > 0), not self._paused)
+        """The peer's port stands in for a descriptor."""
+        return SocketState(
+            self.peer_address[1], int(self._unsent > 0), not self._paused, is_closing=self._closing
+        )
 
     def _transmit(self, data: bytes | None) -> None:
         """Queues data for in-order delivery. None stands for the end of the stream."""
