@@ -20,6 +20,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS, Session, TrackingMode
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -113,6 +114,9 @@ class Executor:
             server.statistics.count_error(reply)
         if not propagation.depth:
             self._end_request(session, entry, argv, spent_ns)
+        elif began_ns >> 20 != self.ended_ns >> 20:
+            # About once a millisecond, so that a long transaction or replicated batch answers probes.
+            handle_signals()
         return reply
 
     def _end_request(self, session: Session, entry: CommandEntry, argv: list[bytes], spent_ns: int) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import redis
@@ -76,6 +78,25 @@ def test_a_busy_primary_stays_in_service_and_its_command_is_atomic(cluster, tmp_
         assert reply.result() == 0  # ctx.now_ms did not advance during the command.
     assert call(primary, "SET", "k", "next")
     assert cluster.replicas_of("k") == [replica]
+
+
+def test_many_short_commands_in_a_row_silence_neither_the_primary_nor_its_replica(cluster):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    log = Path(replica.admin.call("CONFIG", "GET", "dir")[1].decode(), "node.log")
+    invert, logged = ("BITOP", "NOT", "{k}inverse", "{k}bits"), len(log.read_text())
+    with redis.Redis(primary.host, primary.port, socket_timeout=120, retry=None) as client:
+        client.setrange("{k}bits", 4_000_000, "x")
+        for _ in range(20):
+            client.execute_command(*invert)
+        each_us = client.info("commandstats")["cmdstat_bitop"]["usec_per_call"]
+        transaction = client.pipeline()
+        for _ in range(int(4000 * NODE_TIMEOUT_MS / each_us)):
+            transaction.execute_command(*invert)
+        with suppress(redis.ResponseError):  # The replica's ack comes late.
+            transaction.set("k", "last").execute()
+        until("the replica", lambda: replica.admin.pipeline([("READONLY",), ("GET", "k")])[1] == b"last", 120)
+    assert cluster.replicas_of("k") == [replica]
+    assert "was stalled" not in log.read_text()[logged:]
 
 
 def test_a_write_interrupted_by_a_takeover_is_not_acknowledged(cluster, tmp_path):

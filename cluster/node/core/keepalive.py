@@ -67,7 +67,8 @@ The rest of that package shares sockets, timers and the log with the cluster bus
 unsafe.
 
 The listed modules call compiled code for slow work: saving, loading and applying replicated commands.
-Compiled code has no stack frames, so that work appears to run in the calling module.
+Compiled code has no stack frames, so that work appears to run in the calling module. Where that is compiled
+too, only handle_signals() can be interrupted.
 """
 
 _CALLED_BY_SOCKET_CODE = frozenset(
