@@ -313,6 +313,11 @@ class World(Protocol):
         data written during the batch is sent. An implementation that does not batch reads calls neither.
         """
 
+    def run_as_batch(self, serve: Callable[[], None]) -> None:
+        """Treats requests that come from no socket as a batch of reads. Call it only outside a batch. After
+        an exception, the connections with unsent output are aborted.
+        """
+
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Listener:
         """Opens a Unix socket listener. If `mode` is 0, the umask sets the permissions. Raises OSError."""
 

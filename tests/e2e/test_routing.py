@@ -2,6 +2,7 @@
 
 import os
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 
@@ -62,6 +63,19 @@ def test_redis_py_uses_all_shards_with_tls_and_a_password(start, tmp_path, certi
     assert client.mget(keys) == [b"1", b"3", b"1"]
     with pytest.raises(redis.ResponseError, match="hash tag"):
         client.rename(*keys[:2])
+
+
+def test_a_large_reply_to_a_blocked_client_waits_for_the_aof(start, tmp_path):
+    """The push reaches the entry node's own slot outside a batch of socket reads."""
+    shards = Shards(start, tmp_path, "--appendonly", "yes", "--enable-debug-command", "yes")
+    entry, own, job = shards.admins[0], shards.keys[0], b"job" * 40_000
+    with ThreadPoolExecutor() as pool:
+        moved = pool.submit(entry.blmove, own, b"{%b}work" % own, 0)
+        until("the worker to block", lambda: entry.info()["blocked_clients"])
+        entry.execute_command("DEBUG", "AOF-FLUSH-SLEEP", 500_000)
+        pool.submit(shards.client.rpush, own, job)
+        assert moved.result() == job
+        assert any(job in path.read_bytes() for path in tmp_path.rglob("*.incr.aof"))
 
 
 def test_requests_and_replies_in_transit_are_bounded_and_evict_nothing(start, tmp_path):

@@ -184,6 +184,22 @@ class Poller:
         if self.after_batch:
             self._run_after_batch()
 
+    def run_as_batch(self, serve: Callable[[], None]) -> None:
+        """See World.run_as_batch()."""
+        self.is_in_batch = True
+        try:
+            self.before()
+            try:
+                serve()
+            finally:
+                self.after()
+        except Exception:
+            self._abort_served([])
+            raise
+        finally:
+            self.is_in_batch = False
+            self._run_after_batch()
+
     def _gather(self, ready: list[tuple[int, int]]) -> None:
         """Adds the requests that have arrived meanwhile to a batch with further work, such as feeding the
         replicas. That work costs several times as much as a request, however many share it.

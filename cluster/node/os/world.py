@@ -266,6 +266,9 @@ class OsWorld:
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
         self._poller.before, self._poller.after = before, after
 
+    def run_as_batch(self, serve: Callable[[], None]) -> None:
+        self._poller.run_as_batch(serve)
+
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Acceptor:
         return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), accept, "clients")
 

@@ -476,6 +476,9 @@ class SimWorld:
         simulator reads one connection at a time.
         """
 
+    def run_as_batch(self, serve: Callable[[], None]) -> None:
+        serve()
+
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> SimListener:
         del mode, accept
         raise OSError(errno.EOPNOTSUPP, "Operation not supported", path)

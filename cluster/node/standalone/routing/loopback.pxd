@@ -17,5 +17,5 @@ cdef class Loopback:
     cdef public Tunnel tunnel
     cdef Tunnel _owner_end
     cdef _Pipe _requests, _replies
-    cdef object _clients, _world
+    cdef object _world
     cdef bint _is_scheduled

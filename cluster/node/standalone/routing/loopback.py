@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.tunnel import Accept, Tunnel
+from starling.cluster.node.world import World
 from starling.cluster.server.host import SocketState
 
 
@@ -43,9 +43,8 @@ class _Pipe:
 class Loopback:
     """Serves the requests of one loop iteration as a batch, which shares one write to the AOF."""
 
-    def __init__(self, clients: Clients, accept: Accept) -> None:
-        self._clients = clients
-        self._world = clients.host.world
+    def __init__(self, world: World, accept: Accept) -> None:
+        self._world = world
         self._is_scheduled = False
         self._requests, self._replies = _Pipe(self._schedule), _Pipe(self._schedule)
         self.tunnel = Tunnel(self._world, self._requests)
@@ -56,20 +55,19 @@ class Loopback:
             self._is_scheduled = True
             self._world.call_soon(self._exchange)
 
+    def _serve(self) -> None:
+        self._owner_end.received(self._requests.take())
+
     def _exchange(self) -> None:
-        clients = self._clients
         try:
-            clients.is_in_batch = True
-            self._owner_end.received(self._requests.take())
-            clients.is_in_batch = False
-            clients.host.after_requests()
+            self._world.run_as_batch(self._serve)
         except Exception:
             # The replies would acknowledge writes that the AOF lacks.
             self._owner_end.abort()
             self.tunnel.abort()
             raise
         finally:
-            clients.is_in_batch = self._is_scheduled = False
+            self._is_scheduled = False
         if self._requests.has_output():
             self._schedule()
         self.tunnel.received(self._replies.take())

@@ -25,7 +25,6 @@ class Tunnels:
         self.world, self.server, self.core = clients.host.world, clients.server, core
         self.timeouts = 0
         """How many requests no node has taken in time."""
-        self._clients = clients
         self._accept_own = accept_own
         self._loopback: Loopback | None = None
         self._current: dict[str, tuple[RelayEnd, int]] = {}
@@ -55,7 +54,7 @@ class Tunnels:
             return b"MASTERDOWN The slot has no owner"
         if peer is self.core.me:
             if self._loopback is None or self._loopback.tunnel.is_closed:
-                self._loopback = Loopback(self._clients, self._accept_own)
+                self._loopback = Loopback(self.world, self._accept_own)
             return self._loopback.tunnel
         address = peer.client_address.encode()
         if peer.seems_down():
