@@ -114,8 +114,8 @@ class Executor:
             server.statistics.count_error(reply)
         if not propagation.depth:
             self._end_request(session, entry, argv, spent_ns)
-        elif began_ns >> 20 != self.ended_ns >> 20:
-            # About once a millisecond, so that a long transaction or replicated batch answers probes.
+        if began_ns >> 20 != self.ended_ns >> 20:
+            # About once a millisecond, so that probes are answered during a long run of short commands.
             handle_signals()
         return reply
 
