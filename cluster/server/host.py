@@ -43,7 +43,7 @@ class SocketState(NamedTuple):
     has_output: bool = False
     """Whether anything is queued, even if the node has not tried to send it yet."""
     is_closing: bool = False
-    """Whether further output is discarded. The engine learns of the close only later."""
+    """Whether the client has gone or is being disconnected. The engine learns of the close only later."""
 
 
 @value

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
 import time
+from contextlib import suppress
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -44,10 +46,10 @@ def test_requests_already_read_run_after_the_client_disconnects(start: Start, tm
     until("all writes", lambda: client.get("k") == "5")
 
 
-def push_after_a_worker_has_gone(pid, dial, ending, client, admins):
+def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_producer=None):
     """The node is suspended, so that it reads the end of the connection and the push in one batch."""
     node = psutil.Process(pid)
-    with dial() as worker, dial() as producer:
+    with dial() as worker, (dial_producer or dial)() as producer:
         producer.sendall(b"DEL jobs {jobs}pushed\r\n")
         producer.recv(100)
         worker.sendall(b"CLIENT ID\r\nBLPOP jobs 0\r\n")
@@ -57,6 +59,10 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins):
             worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         node.suspend()
         until("the node to stop", lambda: node.status() == psutil.STATUS_STOPPED)
+        if ending == "close_notify":
+            worker.setblocking(False)
+            with suppress(ssl.SSLWantReadError):
+                worker.unwrap()
         if ending != "kill":
             worker.close()
         producer.sendall((kill if ending == "kill" else b"") + b"LPUSH jobs job\r\nINCR {jobs}pushed\r\n")
@@ -65,7 +71,7 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins):
     assert client.llen("jobs") == 1, ending
 
 
-@pytest.mark.parametrize("ending", ["close", "reset", "kill"])
+@pytest.mark.parametrize("ending", ["close", "reset", "kill", *["close_notify"] * connecting.USES_TLS])
 def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
     node, client = ready(start, "--save", "")
     dial = partial(connecting.dial, client.get_connection_kwargs()["port"])
@@ -80,6 +86,13 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
             address = node.host, node.standalone_port
             dial = partial(socket.create_connection, address, 60)
             push_after_a_worker_has_gone(node.pid, dial, ending, redis.Redis(*address), admins)
+        # The producer bypasses the worker's way to the key.
+        owner = cluster.primary_of("jobs")
+        dial = partial(socket.create_connection, (owner.host, owner.standalone_port), 60)
+        direct = partial(socket.create_connection, (owner.host, owner.port), 60)
+        push_after_a_worker_has_gone(
+            owner.pid, dial, "close", redis.Redis(owner.host, owner.port), admins, direct
+        )
 
 
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:

@@ -109,7 +109,7 @@ class TlsLink(SocketLink):
         if text:
             SocketLink._received(self, text)
         if self._has_peer_closed:
-            self._poller.loop.call_soon(self._close_unless_paused)
+            self._close_unless_paused()
 
     def _read_records(self, data: bytes | memoryview, texts: list[bytes]) -> None:
         """Passes input to OpenSSL, and appends the text of each record that it completes. Raises SSLError."""

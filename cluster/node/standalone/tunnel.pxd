@@ -11,6 +11,7 @@ cdef class Stream
 @cython.final
 cdef class Tunnel:
     cdef public object world, link
+    cdef public Tunnel entry_end
     cdef public dict streams
     cdef public bint is_closed, is_backed_up
     cdef public int silent_ticks
@@ -41,5 +42,7 @@ cdef class Stream:
     @cython.locals(size=Py_ssize_t, fits=cython.bint)
     cpdef write(self, object data)
     cpdef unsent_bytes(self)
+    @cython.locals(twin=Stream)
+    cpdef socket_state(self)
     cdef arrived(self, bytes data)
     cdef _deliver(self, bytes data)

@@ -74,6 +74,8 @@ class Tunnel:
         self.is_closed = self.is_backed_up = False
         self.silent_ticks = 0
         self.link = link
+        self.entry_end: Tunnel | None = None
+        """The other end, if that is on this node too. It knows earlier that a client has gone."""
         self._link_write = link.write
         self._accept = accept
         self._last_id = 0
@@ -223,12 +225,16 @@ class Stream:
 
     def socket_state(self) -> SocketState:
         """All streams of a tunnel show its descriptor."""
-        descriptor = self._tunnel.link.socket_state().descriptor
+        link, entry_end = self._tunnel.link.socket_state(), self._tunnel.entry_end
         output, retained_bytes = self._output or (), 0
         if output and isinstance(buffer := output[0].obj, bytearray):
             retained_bytes = len(buffer) - len(output[0])  # The sent part stays in memory with the rest.
+        is_closing = self._ending == CLOSE or link.is_closing
+        if entry_end is not None:
+            twin: Stream | None = entry_end.streams.get(self.id)
+            is_closing = is_closing or twin is None or bool(twin._ending)
         return SocketState(
-            descriptor, len(output), not self._is_paused, retained_bytes, is_closing=self._ending == CLOSE
+            link.descriptor, len(output), not self._is_paused, retained_bytes, is_closing=is_closing
         )
 
     def report_login(self, *, is_logged_in: bool) -> None:

@@ -49,6 +49,7 @@ class Loopback:
         self._requests, self._replies = _Pipe(self._schedule), _Pipe(self._schedule)
         self.tunnel = Tunnel(self._world, self._requests)
         self._owner_end = Tunnel(self._world, self._replies, accept)
+        self._owner_end.entry_end = self.tunnel
 
     def _schedule(self) -> None:
         if not self._is_scheduled:
