@@ -232,6 +232,9 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             cluster.starling("resume", cluster.address)
             cluster.starling("drain", cluster.address, second.id)
             cluster.wait_for_shape(3, spares=1)
+            # A drained node would be removed if its restart took a node timeout.
+            cluster.starling("drain", cluster.address, second.id, "--undo")
+            cluster.wait_for_shape(3, spares=1)
             for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
                 if port not in cluster.upgraded:
                     cluster.replace(port, upgrade=True)
