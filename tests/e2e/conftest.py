@@ -2,9 +2,23 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
+from starling.tools.up import processes
 from tests.e2e.cluster import TRANSPORTS, RunningCluster
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _forked_nodes(request):
+    """STARLING_TEST_PORTABLE=1 turns the fork server off, so each node would spend a second on imports. The
+    smoke test covers that way to start a cluster.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        if sys.platform == "linux" and request.path.stem != "test_smoke":
+            patch.setattr(processes, "CAN_FORK", True)
+        yield
 
 
 @pytest.fixture(scope="module", params=TRANSPORTS[:1])
