@@ -17,7 +17,10 @@ from starling.tools.sim.recording import PLAIN
 _PORT = 6379
 DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
 _REPLY_S = 4.0
-_OUTAGE_ERROR = re.compile(r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|ERR .* lost) ")
+_OUTAGE_ERROR = re.compile(
+    r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|ERR .* lost) "
+    r"|ERR Script attempted .* while the cluster is down "
+)
 _INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}
 """In a run with only these kinds, no request may fail."""
 
