@@ -99,7 +99,7 @@ def application(*, with_simulator: bool = False) -> typer.Typer:
 
 
 def _application_for(name: str) -> typer.Typer:
-    """Returns only the subcommand `name` if there is one. Loading all would double the time to start."""
+    """Returns only the subcommand `name` if there is one. Loading all would slow down the start."""
     app = _without_subcommands()
     for each in map(_app_of, _MODULES):
         app.registered_groups = [group for group in each.registered_groups if group.name == name]
