@@ -1,6 +1,8 @@
 cimport cython
 
-cdef int _NEWLINE, _MINUS, _ZERO, _NINE, _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES
+from starling.protocol.resp.primitives cimport add_bytes, add_header, new_buffer
+
+cdef int _JOINED_BYTES_MAX, _NEWLINE, _MINUS, _ZERO, _NINE, _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES
 
 
 @cython.final
@@ -17,5 +19,7 @@ cdef class ReplyScanner:
 
 @cython.locals(index=Py_ssize_t, at=Py_ssize_t, piece=bytes, rest=list)
 cpdef list after_header(list pieces)
+@cython.locals(array=list, piece=bytes, at=Py_ssize_t, size=Py_ssize_t, is_header=cython.bint)
+cpdef list join_arrays(Py_ssize_t count, list arrays)
 @cython.locals(scanner=ReplyScanner, piece=bytes, at=Py_ssize_t, end=Py_ssize_t, element=list)
 cpdef list split_array(list pieces)

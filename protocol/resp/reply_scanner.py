@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from starling.protocol.resp.primitives import add_bytes, add_header, new_buffer
+
+_JOINED_BYTES_MAX = 1 << 14
 _NEWLINE, _MINUS, _ZERO, _NINE = b"\n-09"
 _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES = b"$=*~%|"
 
@@ -72,6 +75,26 @@ def after_header(pieces: list[bytes]) -> list[bytes]:
                 rest[0] = piece[at + 1 :]
                 return rest if rest[0] else rest[1:]
     return []
+
+
+def join_arrays(count: int, arrays: list[list[bytes]]) -> list[bytes]:
+    """Returns one encoded array with the `count` elements of several. Only small pieces are copied."""
+    pieces: list[bytes] = []
+    out = new_buffer(0)
+    add_header(out, b"*", count)
+    for array in arrays:
+        is_header = True
+        for piece in array:
+            at, size = 0, len(piece)
+            while is_header and at < size:
+                is_header = piece[at] != _NEWLINE
+                at += 1
+            if len(out) + size <= _JOINED_BYTES_MAX:
+                add_bytes(out, piece[at:])
+            elif at < size:
+                pieces += [bytes(out), piece[at:]] if out else [piece[at:]]
+                out.clear()
+    return [*pieces, bytes(out)] if out else pieces
 
 
 def split_array(pieces: list[bytes]) -> list[list[bytes]]:

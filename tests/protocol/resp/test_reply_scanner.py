@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.protocol.resp.reply_scanner import ReplyScanner, split_array
+from starling.protocol.resp.reply_scanner import ReplyScanner, join_arrays, split_array
 
 REPLIES = [
     *(b"+OK\r\n", b"-ERR 12\r\n", b":-5\r\n", b"$-1\r\n", b"*-1\r\n", b"*0\r\n", b"_\r\n", b"$0\r\n\r\n"),
@@ -18,3 +18,12 @@ def test_replies_are_found_however_they_are_cut(size):
     assert [b"".join(each) for each in split_array(pieces)] == REPLIES
     scanner = ReplyScanner()
     assert [scanner.scan(each, 0) for each in pieces] == [-1] * (len(pieces) - 1) + [len(pieces[-1])]
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 7, 20_000, 100_000])
+def test_arrays_are_joined_however_they_are_cut(size):
+    elements = [b":1\r\n", b"", b"$50000\r\n%b\r\n" % (b"\n" * 50_000), b"$-1\r\n" * 12]
+    arrays = [b"*%d\r\n%b" % each for each in zip((1, 0, 1, 12), elements, strict=True)]
+    joined = join_arrays(14, [[each[at : at + size] for at in range(0, len(each), size)] for each in arrays])
+    assert b"".join(joined) == b"*14\r\n" + b"".join(elements)
+    assert all(0 < len(each) <= max(size, 1 << 14) for each in joined)

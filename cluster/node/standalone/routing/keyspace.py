@@ -23,7 +23,7 @@ from starling.cluster.node.standalone.routing.tunnels import NO_OWNER, Tunnels
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import SLOTS, key_slot
-from starling.protocol.resp.reply_scanner import after_header
+from starling.protocol.resp.reply_scanner import join_arrays
 
 _HEADER_PIECES_MAX: Final = 12
 """Enough for an array's length, even if it arrives byte by byte."""
@@ -60,7 +60,7 @@ def _keys(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
     if error := first_error(replies):
         return error
     count = sum(int(b"".join(reply[:_HEADER_PIECES_MAX]).partition(b"\r")[0][1:]) for reply in replies)
-    return [b"*%d\r\n" % count, *(piece for reply in replies for piece in after_header(reply))]
+    return join_arrays(count, replies)
 
 
 def _random_key(tunnels: Tunnels, argv: list[bytes]) -> Procedure:

@@ -18,7 +18,7 @@ from starling.cluster.node.standalone.routing.request import (
     to_integer,
 )
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.reply_scanner import after_header, split_array
+from starling.protocol.resp.reply_scanner import join_arrays, split_array
 
 SPLITTABLE: Final = frozenset(("mget", "mset", "del", "unlink", "exists", "touch"))
 
@@ -32,18 +32,21 @@ def split(entry: CommandEntry, argv: list[bytes]) -> dict[int, list[bytes]]:
     commands: dict[int, list[bytes]] = {}
     index = 1
     while index < len(argv):
-        slot = key_slot(argv[index])
+        key = argv[index]
+        slot = key_slot(key)
         command = commands.get(slot)
         if command is None:
-            command = commands[slot] = [argv[0]]
-        command += argv[index : index + entry.key_step]
+            command = commands[slot] = [argv[0], key]
+        else:
+            command.append(key)
+        if entry.key_step == 2:  # MSET
+            command.append(argv[index + 1])
         index += entry.key_step
     return commands
 
 
-def merge(entry: CommandEntry, argv: list[bytes], by_slot: dict[int, Pieces]) -> Pieces:
-    """Returns the command's reply, given those to the commands of split()."""
-    replies = list(by_slot.values())
+def merge(entry: CommandEntry, argv: list[bytes], replies: list[Pieces]) -> Pieces:
+    """Returns the command's reply, given those to the commands of split(), in their order."""
     error = first_error(replies)
     if error is not None and entry.writes and replies.count(error) < len(replies):
         return [b"".join(error)[:-2] + IN_PART + b"\r\n"]
@@ -52,12 +55,24 @@ def merge(entry: CommandEntry, argv: list[bytes], by_slot: dict[int, Pieces]) ->
     if entry.name != "mget":
         return [b":%d\r\n" % sum(map(to_integer, replies))]
     if len(replies) == len(argv) - 1:  # Each key has a slot of its own, so they are in order.
-        return to_array([after_header(reply) for reply in replies])
-    values = {slot: iter(split_array(reply)) for slot, reply in by_slot.items()}
-    return to_array([next(values[key_slot(key)]) for key in argv[1:]])
+        return join_arrays(len(replies), replies)
+    slots = [key_slot(key) for key in argv[1:]]
+    values = dict(zip(dict.fromkeys(slots), [iter(split_array(each)) for each in replies], strict=True))
+    return to_array([next(values[slot]) for slot in slots])
 
 
 def run_split(entry: CommandEntry, argv: list[bytes]) -> Procedure:
-    parts = [Request(command, slot, entry.writes) for slot, command in split(entry, argv).items()]
+    parts = _parts(entry, argv)
     yield parts
-    return merge(entry, argv, {part.slot: part.reply for part in parts})
+    return merge(entry, argv, _replies(parts))
+
+
+# Cython cannot type the variables of a generator, so these loops are outside it.
+
+
+def _parts(entry: CommandEntry, argv: list[bytes]) -> list[Request]:
+    return [Request(command, slot, entry.writes) for slot, command in split(entry, argv).items()]
+
+
+def _replies(parts: list[Request]) -> list[Pieces]:
+    return [part.reply for part in parts]

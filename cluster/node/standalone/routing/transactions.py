@@ -116,7 +116,7 @@ class Transactions:
         replies = {slot: _elements(request.reply, len(queues[slot])) for slot, request in requests.items()}
         return to_array(
             [
-                merge(entry, command, {slot: next(replies[slot]) for slot in slots})
+                merge(entry, command, [next(replies[slot]) for slot in slots])
                 for (entry, command), slots in zip(queue, slots_of, strict=True)
             ]
         )
