@@ -221,7 +221,7 @@ cdef int handled_call(Job* job) noexcept:
         hide_exception(lua)
         api.pushvalue(lua, 2)
         api.insert(lua, -2)
-        api.pcall(lua, 1, ALL_RESULTS, 0)
+        api.pcall(lua, 1, 1, 0)
     return api.gettop(lua) - 2
 
 

@@ -407,7 +407,8 @@ local function globals(redis)
     local f, handler = ...
     local function handled(good, ...)
       if good then return good, ... end
-      return false, select(2, pcall(handler, internal((...))))
+      local _, result = pcall(handler, internal((...)))
+      return false, result
     end
     return handled(pcall(f))
   end
