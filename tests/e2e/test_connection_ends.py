@@ -46,7 +46,7 @@ def test_requests_already_read_run_after_the_client_disconnects(start: Start, tm
     until("all writes", lambda: client.get("k") == "5")
 
 
-def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_producer=None):
+def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_producer=None, relay=None):
     """The node is suspended, so that it reads the end of the connection and the push in one batch."""
     node = psutil.Process(pid)
     with dial() as worker, (dial_producer or dial)() as producer:
@@ -63,6 +63,8 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
             worker.setblocking(False)
             with suppress(ssl.SSLWantReadError):
                 worker.unwrap()
+        if relay is not None:
+            relay.kill()
         if ending != "kill":
             worker.close()
         producer.sendall((kill if ending == "kill" else b"") + b"LPUSH jobs job\r\nINCR {jobs}pushed\r\n")
@@ -90,9 +92,12 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         owner = cluster.primary_of("jobs")
         dial = partial(socket.create_connection, (owner.host, owner.standalone_port), 60)
         direct = partial(socket.create_connection, (owner.host, owner.port), 60)
-        push_after_a_worker_has_gone(
-            owner.pid, dial, "close", redis.Redis(owner.host, owner.port), admins, direct
-        )
+        client = redis.Redis(owner.host, owner.port)
+        push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct)
+        # The node that the worker came through dies, which closes the whole tunnel.
+        relay = next(each for each in cluster.nodes if each is not owner)
+        dial = partial(socket.create_connection, (relay.host, relay.standalone_port), 60)
+        push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct, relay)
 
 
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:

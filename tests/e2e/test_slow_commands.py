@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.e2e
 
 NODE_TIMEOUT_MS = 1000
+CLIENTS = 800
 LIBRARY = '''
 import pathlib, time
 from starling.extending import command
@@ -97,6 +100,25 @@ def test_many_short_commands_in_a_row_silence_neither_the_primary_nor_its_replic
         until("the replica", lambda: replica.admin.pipeline([("READONLY",), ("GET", "k")])[1] == b"last", 120)
     assert cluster.replicas_of("k") == [replica]
     assert "was stalled" not in log.read_text()[logged:]
+
+
+def test_nor_do_the_short_commands_of_many_clients(cluster):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    search = ("LPOS", "{k}list", "absent")
+    with redis.Redis(primary.host, primary.port) as client, ExitStack() as stack:
+        each_us = 0
+        while each_us < 4000 * NODE_TIMEOUT_MS / CLIENTS:
+            client.rpush("{k}list", *range(20_000))
+            client.config_resetstat()
+            client.execute_command(*search)
+            each_us = client.info("commandstats")["cmdstat_lpos"]["usec"]
+        dial = partial(socket.create_connection, (primary.host, primary.port), 120)
+        links = [stack.enter_context(dial()) for _ in range(CLIENTS)]
+        until("the clients", lambda: client.info()["connected_clients"] > CLIENTS)
+        for link in links:
+            link.sendall(" ".join(search).encode() + b"\r\n")
+        assert {link.recv(100) for link in links} == {b"$-1\r\n"}
+    assert cluster.replicas_of("k") == [replica]
 
 
 def test_a_write_interrupted_by_a_takeover_is_not_acknowledged(cluster, tmp_path):
