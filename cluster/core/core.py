@@ -21,6 +21,7 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.command_dispatch import CommandDispatch
 from starling.cluster.core.components import Components
+from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.slot_marks import SlotMark
 from starling.cluster.core.effects import Address, ClusterEvent, Effect
 from starling.cluster.core.failover.obstacles import Obstacle
@@ -129,7 +130,7 @@ class Core:
         self.publication_bytes = components.publishing.size_bytes
         self.published_after = "", 0
         """In an unsharded cluster, the replication ID and offset of the writes before those messages."""
-        self.inputs = 0
+        self.inputs = Count()
         """Counts the messages, commands and timer ticks handled. The cluster view changes only with one."""
         self._deadline_ms: int | None = None
         self.stalls_at_ms = state.env.now_ms + state.env.settings.node_timeout_ms
@@ -205,7 +206,7 @@ class Core:
         After a short stall the probe timeouts restart. After one longer than the node timeout, a primary
         stops serving until a majority confirms that it was not replaced.
         """
-        self.inputs += 1
+        self.inputs.value += 1
         late_ms = now_ms - self.deadline_ms() if now_ms > self._env.now_ms else 0
         self._env.advance(now_ms)
         self.outbox.answer_by_link(by_link=False)

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.core.data.count cimport Count
 from starling.cluster.engine.held_replies cimport AckRequirement
 from starling.cluster.engine.replica_progress cimport Progress, ReplicaProgress
 from starling.cluster.replication.primary cimport Replica
@@ -20,7 +21,9 @@ cdef class WriteAcks:
     cdef long long _timeouts_from_ms, _timeout_ms, _lease_ends_ms, _owned_ms
     cdef bint _can_be_failed_over, _is_replica
     cdef tuple _stable_set
-    cdef object _core, _core_inputs, _epoch
+    cdef Count _inputs
+    cdef long long _core_inputs
+    cdef object _core, _epoch
     cdef dict __dict__
 
     cdef _follow_core(self)

@@ -41,6 +41,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from starling.cluster.core.admin_commands import ProposeInSync
+from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.engine.held_replies import AckRequirement
@@ -123,14 +124,14 @@ class WriteAcks:
         self._stable_set: tuple[Progress, ...] = ()
         """The in-sync set, while it is large enough and no ack of a member can change it."""
         # What requests need of the core. It holds until the core's next input.
-        self._core_inputs = -1
+        self._inputs, self._core_inputs = server.core.inputs if server.core is not None else Count(), -1
         self._can_be_failed_over = self._is_replica = False
         self._lease_ends_ms = 0
 
     def _follow_core(self) -> None:
         core = self._core
-        if core is not None and core.inputs != self._core_inputs:
-            self._core_inputs, self._stable_set = core.inputs, ()
+        if core is not None and self._inputs.value != self._core_inputs:
+            self._core_inputs, self._stable_set = self._inputs.value, ()
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
             self._is_replica, self._lease_ends_ms = (
                 core.me.is_replica,

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.core.data.count cimport Count
 from starling.cluster.node.persistence.aof cimport AofWriter
 from starling.cluster.server.server cimport Server
 
@@ -8,10 +9,13 @@ from starling.cluster.server.server cimport Server
 cdef class NodeRequestHooks:
     cdef Server _server
     cdef AofWriter _aof
-    cdef list _begun_transfers
-    cdef object _node, _driver, _saved_inputs, _inputs_without_moves
+    cdef Count _inputs, _settled_inputs
+    cdef list _begun_transfers, _unsent_publications
+    cdef long long _saved_inputs, _inputs_without_moves
+    cdef object _node, _driver
 
     @cython.locals(server=Server)
     cpdef before_reply(self)
     cdef _wait_for_data_layout(self, object driver)
+    @cython.locals(is_due=cython.bint)
     cdef _settle(self)

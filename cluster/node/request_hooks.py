@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from starling.cluster.core.data.count import Count
 from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.migrate import Transfers
@@ -39,6 +40,10 @@ class NodeRequestHooks:
     def attach(self, node: Components) -> None:
         self._node, self._server, self._aof, self._driver = node, node.server, node.aof, node.driver
         self._begun_transfers = node.transfers.begun
+        core = node.server.core
+        self._inputs = core.inputs if core is not None else Count()
+        self._settled_inputs = node.driver.settled_inputs if node.driver is not None else self._inputs
+        self._unsent_publications = core.unsent_publications if core is not None else []
         self._saved_inputs = -1
         """The value of `Core.inputs` up to which this node's role, slots and proof are on disk."""
         self._inputs_without_moves = -1
@@ -53,7 +58,7 @@ class NodeRequestHooks:
         """
         core, driver = self._server.core, self._driver
         if core is not None and driver is not None and self._node.data_set.is_loaded:
-            if driver.settled_inputs != core.inputs:
+            if self._settled_inputs.value != self._inputs.value:
                 driver.catch_up()
             if self._node.world.now_ms() > core.stalls_at_ms:
                 driver.tick()
@@ -89,23 +94,19 @@ class NodeRequestHooks:
             self._aof.flush()
 
     def _wait_for_data_layout(self, driver: CoreDriver) -> None:
-        core = self._server.core
-        if core is not None and core.inputs != self._saved_inputs:
-            inputs = driver.settled_inputs
+        if self._inputs.value != self._saved_inputs:
+            inputs = self._settled_inputs.value
             driver.wait_for_data_layout()
             self._saved_inputs = -1 if driver.save_error else inputs
 
     def _settle(self) -> None:
-        core, driver = self._server.core, self._driver
-        if core is None or driver is None:
-            return
-        if driver.settled_inputs != core.inputs or core.unsent_publications:
-            driver.settle()
+        is_due = self._settled_inputs.value != self._inputs.value or bool(self._unsent_publications)
+        if is_due and self._driver is not None:
+            self._driver.settle()
 
     def replica_acked(self) -> None:
         """Calls replication_advanced() while slots move. Each move begins with an input to the core."""
-        core = self._server.core
-        if core is not None and core.inputs != self._inputs_without_moves:
+        if self._server.core is not None and self._inputs.value != self._inputs_without_moves:
             self.replication_advanced()
 
     def replication_advanced(self) -> None:
@@ -115,4 +116,4 @@ class NodeRequestHooks:
             open_slots.check()
             migrations.replication_advanced()
             awaits_acks = open_slots.awaits_acks or migrations.awaits_acks
-            self._inputs_without_moves = -1 if awaits_acks else core.inputs
+            self._inputs_without_moves = -1 if awaits_acks else self._inputs.value

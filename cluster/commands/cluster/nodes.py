@@ -209,7 +209,7 @@ def cluster_links(ctx: Context) -> Reply:
 )
 def cluster_slots(ctx: Context) -> Reply:
     """Lists the slot ranges, each with its primary and replicas."""
-    return _cached(ctx, _slots, core_of(ctx).inputs)
+    return _cached(ctx, _slots, core_of(ctx).inputs.value)
 
 
 def _cached(ctx: Context, build: Callable[[Context], list[Reply]], version: object) -> Reply:
@@ -282,7 +282,7 @@ def _endpoint(core: Core, peer: Peer, origin: ClientOrigin) -> Reply:
 def cluster_shards(ctx: Context) -> Reply:
     """Lists the shards with their slots and the role and health of each node."""
     replication = ctx.server.replication
-    return _cached(ctx, _shard_list, (core_of(ctx).inputs, replication.offset, replication.syncing))
+    return _cached(ctx, _shard_list, (core_of(ctx).inputs.value, replication.offset, replication.syncing))
 
 
 def _shard_list(ctx: Context) -> list[Reply]:

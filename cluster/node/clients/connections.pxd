@@ -66,6 +66,7 @@ cdef class ClientConnection:
     @cython.locals(is_held=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
     cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1
     cpdef deliver(self, object value)
+    @cython.locals(size=Py_ssize_t)
     cpdef write(self, object data)
     cdef _write_replies(self, bytearray out, References references, bint is_message=*)
     cdef _await_stream(self, object data)

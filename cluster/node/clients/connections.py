@@ -325,19 +325,19 @@ class ClientConnection:
         """Writes bytes that are already encoded. A bytearray then belongs to this connection."""
         if self._out is not None:
             self._out += data
-        elif self._link is not None and data:
-            if is_large(len(data)):
+        elif self._link is not None and (size := len(data)):
+            if is_large(size):
                 self._measure_output()
-            if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
+            if size >= self._clients.reply_bytes_max and not self.check_output(size):
                 return
             if self._clients.is_stream_due and self.session.kind is not _REPLICA:
                 self._await_stream(data)
                 return
             self._traffic.writes += 1
-            self._traffic.bytes_written += len(data)
+            self._traffic.bytes_written += size
             if self.session.kind is _REPLICA:
-                self._traffic.bytes_written_to_replicas += len(data)
-            self._written_bytes += len(data)
+                self._traffic.bytes_written_to_replicas += size
+            self._written_bytes += size
             self._link_write(data)
             if self._link_unsent_bytes():
                 self.check_output()

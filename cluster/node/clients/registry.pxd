@@ -20,6 +20,7 @@ cdef class Clients:
     cdef public Traffic traffic
     cdef public bint is_stream_due, is_in_batch
     cdef public long long reply_bytes_max, checked_ns
+    cdef object _after_requests
     cdef list _stream_waiters
     cdef dict __dict__
     cdef object __weakref__

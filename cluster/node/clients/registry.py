@@ -62,7 +62,7 @@ class Clients:
         self.host = host
         # The compiled build reads these without a lookup by name.
         self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
-        self.now_ms = host.world.now_ms
+        self.now_ms, self._after_requests = host.world.now_ms, host.after_requests
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, OpenConnection] = {}
@@ -148,7 +148,7 @@ class Clients:
 
     def _end_reads(self) -> None:
         self.is_in_batch = False
-        self.host.after_requests()
+        self._after_requests()
 
     def update_limits(self) -> None:
         """Reloads the buffer limits from the options after CONFIG SET."""

@@ -11,6 +11,7 @@ from typing import Protocol, get_args
 from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.autopilot_io import AutopilotEffect, DeleteData
+from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.shared_io import SaveShared, SharedEffect, SharedSaved
 from starling.cluster.core.effects import (
     Address,
@@ -124,7 +125,7 @@ class CoreDriver:
         self._resumes_ms = 0
         self._role: RoleChanged | None = None
         self._settling = False
-        self.settled_inputs = -1
+        self.settled_inputs = Count(-1)
         """The value of `Core.inputs` after the last settle(), or -1 while work is deferred."""
         self._stopped = False
         self._is_busy = self._has_deferred = self._is_loading = False
@@ -239,7 +240,7 @@ class CoreDriver:
         if self._settling or self._stopped or self._is_loading:
             return
         if not self._has_deferred:
-            self._has_deferred, self.settled_inputs = True, -1
+            self._has_deferred, self.settled_inputs.value = True, -1
             self._world.call_at(self._world.now_ms(), self.catch_up)
         self._is_busy = True
         try:
@@ -313,7 +314,7 @@ class CoreDriver:
         finally:
             self._settling = False
         self._set_timer()
-        self.settled_inputs = -1 if self._has_deferred else self._core.inputs
+        self.settled_inputs.value = -1 if self._has_deferred else self._core.inputs.value
 
     def stop(self) -> None:
         """Stops all gossip and failover activity at shutdown: no further message is handled or sent."""

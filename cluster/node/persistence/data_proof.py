@@ -110,7 +110,7 @@ class DataProof:
         """Returns what can end a growing proof without a call of update()."""
         replication = self._replication
         data = replication.id, replication.data_generation, replication.divergence.error
-        return self._core.inputs, data, self._aof_buffer.gaps, self._is_running
+        return self._core.inputs.value, data, self._aof_buffer.gaps, self._is_running
 
     def tick(self) -> None:
         self.update()

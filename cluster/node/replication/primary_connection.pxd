@@ -20,6 +20,7 @@ cdef class PrimaryConnection:
     cdef Session _session
     cdef public object _link
     cdef object _host, _publications, _rdb, _buffer, _rdb_channel, _reported_request
+    cdef object _before_reply, _after_requests
     cdef public bint is_stopped
     cdef bint _over, _was_up, _was_comparing, _was_behind
     cdef dict __dict__

@@ -84,6 +84,7 @@ class PrimaryConnection:
         self._server, self._replication, self._engine = host.server, host.replication, host.engine
         self._publications, self._rdb = host.server.publications, host.rdb
         self._clock, self._traffic = host.clock, host.clients.traffic
+        self._before_reply, self._after_requests = host.before_reply, host.after_requests
         self._connect_again = connect_again
         self._drop_replicas = drop_replicas
         self._primary = primary
@@ -239,7 +240,7 @@ class PrimaryConnection:
             self._session.last_interaction_ms = self._clock.monotonic_ms()
         self._machine.received(self._clock.monotonic_ms(), data)
         self._run_effects()
-        self._host.after_requests()
+        self._after_requests()
         if self._replication.unrecorded:
             self._replication.on_unrecorded()
         if self._publications.held:
@@ -333,7 +334,7 @@ class PrimaryConnection:
                 self._apply(effect)
                 self._report_unsaved()
             case AckDue():
-                self._host.before_reply()
+                self._before_reply()
                 self._machine.acknowledge(self._clock.monotonic_ms())
             case Write():
                 if (link := self._active_link) is not None:

@@ -16,7 +16,7 @@ cdef class ReplicaLinks:
     cdef Clients _clients
     cdef WriteAcks _write_acks
     cdef dict _channels
-    cdef object _host, _call_soon
+    cdef object _host, _call_soon, _replica_acked
     cdef dict __dict__
 
     @cython.locals(is_one_behind=cython.bint)

@@ -58,7 +58,7 @@ class ReplicaLinks:
     def __init__(self, host: ReplicaHost) -> None:
         self._host = host
         self._replication, self._clients, self._write_acks = host.replication, host.clients, host.write_acks
-        self._call_soon = host.world.call_soon
+        self._call_soon, self._replica_acked = host.world.call_soon, host.replica_acked
         host.engine.on_ack = self._take_ack
         self._replication.on_outgoing = self._flush_soon
         self._replication.on_synced = self._synced
@@ -543,7 +543,7 @@ class ReplicaLinks:
         )
         if synced != -1 and self._write_acks.acked(channel.replica, offset):
             self._host.engine.retry_soon()
-        self._host.replica_acked()
+        self._replica_acked()
         return NO_REPLY
 
     def _go_online(self, channel: ReplicaChannel) -> None:

@@ -3,6 +3,7 @@ from __future__ import annotations
 from typing import cast
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.count import Count
 from starling.cluster.core.effects import (
     Address,
     ClusterEvent,
@@ -46,7 +47,7 @@ class Script:
         self.current_epoch = 7
         self.outbox = make_core().outbox
         self.is_settled = False
-        self.inputs = 0
+        self.inputs = Count()
         self._ticks = list(ticks)
         self._effects: list[Effect] = []
         self.driver = CoreDriver(self.world, cast(Core, self), cast(Bus, self), self, "nodes.conf")

@@ -1,0 +1,6 @@
+cimport cython
+
+
+@cython.final
+cdef class Count:
+    cdef public long long value
