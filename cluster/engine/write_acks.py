@@ -306,6 +306,8 @@ class WriteAcks:
         self.is_on = core is not None and options.cluster_write_acks > 0
         if self.is_on != was_on:
             self._start_over(now_ms)
+            if self.is_on and self._replication.replicas and not self._replication.offset_frozen:
+                self._replication.ask_for_acks()  # A read could time out before the periodic ack.
         if core is None:
             return
         self._update_slot_ownership(now_ms)

@@ -196,3 +196,15 @@ def test_a_custom_command_is_a_read_without_declaring_it():
         assert answered(cluster, ["SET x dirty; PEEK"]) == {}
     finally:
         del COMMANDS[b"peek"]
+
+
+def test_a_read_need_not_wait_for_a_periodic_ack_after_write_acks_are_turned_on(cluster):
+    primary = cluster.primary
+    for value in (b"1", b"2", b"3"):
+        assert primary.call("CONFIG", "SET", "cluster-write-acks", "0") == b"OK"
+        assert primary.call("SET", "x", value) == b"OK"
+        cluster.run(200)
+        assert primary.call("CONFIG", "SET", "cluster-write-acks", "1") == b"OK"
+        began_ms = primary.world.now_ms()
+        assert primary.call("GET", "x") == value
+        assert primary.world.now_ms() - began_ms < 250
