@@ -271,8 +271,10 @@ class Pipeline:
                 return False
             self.overdue += (request.obstacle,)
         code, _, reason = request.obstacle.partition(b" ")
-        if code in (b"MOVED", b"ASK"):
+        if code == b"MOVED":
             reason = b"The nodes disagree about the slot's owner"
+        elif code == b"ASK":
+            reason = b"The slot is open for a key-by-key move"
         self._tunnels.timeouts += 1
         error = b"MASTERDOWN No primary took the request within standalone-wait-ms: " + reason
         is_partial = request.procedure is not None and request.writes

@@ -124,6 +124,9 @@ def test_requests_follow_a_key_by_key_move():
     cluster.run(100)
     assert source.call("MIGRATE", target.host, "7000", old, "0", "1000") == b"OK"
     assert [client.reply(), client.reply()] == [[b"12", b"3"], 13]
+    config_set(cluster.hosts, "standalone-wait-ms", "200")
+    for _ in range(4):  # The last refusal is the source's ASK or the target's TRYAGAIN.
+        assert client.call("MGET", old, f"{{{old}}}absent").endswith((b"move", b"rehashing of slot"))
 
 
 def test_requests_for_a_dead_shard_time_out_together_and_change_nothing():
