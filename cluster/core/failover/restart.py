@@ -63,6 +63,7 @@ class Restart:
         replicas' data. It is None once no such comparison is needed any more.
         """
         self._started_ms = 0
+        self._served_id_at_start = ""
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
         self._declined: set[str] = set()
         self._replicas_at_start: set[str] = set()
@@ -80,6 +81,7 @@ class Restart:
         if self._me.is_replica or not self._has_slots():
             return
         self.loaded, self._started_ms = loaded, self._env.now_ms
+        self._served_id_at_start = self._replication.served_id
         self._replicas_at_start = self._replica_ids()
         self._replication.set_comparing(bool(self._replicas_at_start))
         if self._replication.is_comparing_data:
@@ -218,15 +220,25 @@ class Restart:
         that has synced from it can look newer, but any copy that got further under our id is better.
         """
         data = NO_DATA if node_id in self._declined else self._reports[node_id][1].data
-        if not 0 < data.rival_epoch < self._me.config_epoch:
-            return data
-        served_id = self._replication.served_id
-        branched_at = dict(data.position.ancestors).get(served_id, UNCOUNTED)
-        if branched_at == UNCOUNTED or not self._is_strict():
+        if not (self._is_from_older_rival(data) and self._is_strict()):
             return data
         copies = (self.loaded or NO_DATA, *(report.data for _, report in self._reports.values()))
-        reached = max(dict(each.position.lineage).get(served_id, 0) for each in copies)
-        return NO_DATA if reached > branched_at else data
+        for served_id in self._served_ids(data):
+            branched_at = dict(data.position.ancestors).get(served_id, UNCOUNTED)
+            reached = max(dict(each.position.lineage).get(served_id, 0) for each in copies)
+            if branched_at != UNCOUNTED and reached > branched_at:
+                return NO_DATA
+        return data
+
+    def _is_from_older_rival(self, data: DataReport) -> bool:
+        return 0 < data.rival_epoch < self._me.config_epoch
+
+    def _served_ids(self, data: DataReport) -> set[str]:
+        """A rival's copy may report after we have begun to serve the loaded data, under a new replication
+        id. Any other late copy may have writes that restored files lack.
+        """
+        earlier = {self._served_id_at_start} if self._is_from_older_rival(data) else set()
+        return earlier | {self._replication.served_id}
 
     def _is_strict(self) -> bool:
         return bool(self._env.settings.write_acks and self._in_sync_ids())
@@ -243,7 +255,7 @@ class Restart:
 
     def _is_newer(self, node_id: str, loaded: DataReport) -> bool:
         data = self._data(node_id)
-        if self._is_strict() and self._is_abandoned_branch(data.position, loaded.position):
+        if self._is_strict() and self._is_abandoned_branch(data, loaded.position):
             return False
         if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
@@ -260,16 +272,15 @@ class Restart:
             data = DataReport(data.position, data.content)
         return is_newer(data, loaded)
 
-    def _is_abandoned_branch(self, theirs: Position, ours: Position) -> bool:
+    def _is_abandoned_branch(self, data: DataReport, ours: Position) -> bool:
         """Returns whether a replica's data has branched off before the data that we served and have loaded.
 
         It is that of a primary which we have replaced. It can look newer, but lacks values that clients have
         read here.
         """
+        theirs = data.position
         our_ids, their_ids = dict(ours.lineage).keys(), dict(theirs.lineage).keys()
-        has_branched_off = self._replication.served_id in our_ids - their_ids and not our_ids.isdisjoint(
-            their_ids
-        )
+        has_branched_off = bool(self._served_ids(data) & (our_ids - their_ids) and our_ids & their_ids)
         return has_branched_off and relation(theirs, ours) is not Relation.INCLUDES
 
     def _includes_in_sync_data(self, data: DataReport, loaded: DataReport) -> bool:

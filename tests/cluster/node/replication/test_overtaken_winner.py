@@ -117,3 +117,15 @@ def test_being_told_the_epoch_does_not_make_a_replica_newer():
     assert shard.primary.node.replication.replicas[0].told_epoch
     shard.restart(shard.primary)
     shard.assert_nothing_lost()
+
+
+def test_a_value_read_after_a_restart_is_not_undone_by_a_winner_that_reports_late():
+    shard = hide_a_win(**AOF)
+    primary = shard.primary
+    mislead(shard)
+    shard.written.append(b"late")
+    shard.restart(primary)
+    shard.until(lambda: shard.held_by(primary) == shard.written, 30_000)
+    shard.network.heal()
+    shard.run(2 * TIMEOUT_MS)
+    shard.assert_nothing_lost()
