@@ -65,6 +65,7 @@ class _Watched:
     seen: _Seen
     shard_id: str
     nodes_conf: bytes | None = None
+    saved_term: int = 0
     accepted: Step | None = None
     is_released: bool = False
     synced_ms: dict[str, int] = field(default_factory=dict)
@@ -109,6 +110,9 @@ class Invariants:
         if self._voting is not None and machine.group == MAIN and machine.is_member:
             self._voting.check(machine)
         before, now = watched.seen, _look_at(machine)
+        # A winner sends nothing until its own promise is on disk, so a power cut can still undo the win.
+        if 0 < now.coordinator_term <= watched.saved_term and machine.group == MAIN and machine.is_member:
+            self._check_term(now)
         if now == before:
             return
         watched.seen = now
@@ -126,12 +130,13 @@ class Invariants:
             watched.shard_id = _shard_of(machine)
 
     def _read_disk(self, machine: Machine, watched: _Watched) -> None:
-        """Notes which record the node has fsynced."""
+        """Notes which term and record the node has fsynced."""
         text = machine.disk.durable(_NODES_CONF)
         if text is not watched.nodes_conf:
             watched.nodes_conf = text
             if found := _SAVED_STATE.search(text or b""):
-                self._holders[_record_in(found[1])].add(machine.node_id)
+                watched.saved_term, record = _saved_in(found[1])
+                self._holders[record].add(machine.node_id)
 
     # Founding and membership
 
@@ -155,9 +160,11 @@ class Invariants:
 
     # The coordinator
 
-    def _check_coordinator(self, machine: Machine, before: _Seen, now: _Seen) -> None:
+    def _check_term(self, now: _Seen) -> None:
         if self._coordinators.setdefault(now.coordinator_term, now.node_id) != now.node_id:
             self._state.violated("one-step", f"term {now.coordinator_term} has two coordinators")
+
+    def _check_coordinator(self, machine: Machine, before: _Seen, now: _Seen) -> None:
         if now.agreed is not before.agreed and now.agreed.term:
             self._check_agreed(machine, now.agreed)
         proposal, open_step = now.record, now.agreed.step
@@ -322,5 +329,6 @@ def _shard_of(machine: Machine) -> str:
 
 
 @lru_cache(maxsize=256)
-def _record_in(text: bytes) -> Record:
-    return saved.from_text(text.decode()).record
+def _saved_in(text: bytes) -> tuple[int, Record]:
+    state = saved.from_text(text.decode())
+    return state.term, state.record
