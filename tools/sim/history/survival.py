@@ -56,6 +56,8 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
     clustered = _clustered(state)
     if not all(each.is_member for each in clustered):
         # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
+        if any(_is_only_copy(state, each) for each in machines):
+            return False
         is_first = not any(state.lost.keys() & each.core.members.ids for each in clustered)
         return is_first and len(machines) == 1 and state.setup.shape.replicas > 0 and _is_calm(state)
     needed = [each for each in machines if not _holds_nothing(state, each)]
@@ -68,6 +70,12 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
         # A primary without slots may be just about to get its first.
         voters = sum(not each.core.me.is_replica for each in needed)
     return not voters or (_is_calm(state) and all(2 * voters < len(view) for view in views))
+
+
+def _is_only_copy(state: RunState, machine: Machine) -> bool:
+    """After a failover during the founding, the former primary may not have synced when that ends."""
+    is_synced = any(each.core.replication.synced for each in state.replicas_of(machine))
+    return machine.is_member and bool(machine.core.me.owned) and not is_synced
 
 
 def _clustered(state: RunState) -> list[Machine]:
