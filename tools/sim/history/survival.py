@@ -55,9 +55,9 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
         return False
     clustered = _clustered(state)
     if not all(each.is_member for each in clustered):
-        # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
         if any(_is_only_copy(state, each) for each in machines):
             return False
+        # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
         is_first = not any(state.lost.keys() & each.core.members.ids for each in clustered)
         return is_first and len(machines) == 1 and state.setup.shape.replicas > 0 and _is_calm(state)
     needed = [each for each in machines if not _holds_nothing(state, each)]
