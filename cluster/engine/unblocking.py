@@ -64,7 +64,7 @@ class Unblocker:
 
     def _serve(self, waiter: Waiter, db_key: DbKey) -> None:
         session = waiter.session
-        if session.close_after_reply or self._server.host.socket_state(session).is_closing:
+        if session.close_after_reply or self._server.host.is_closing(session):
             return  # It would pop an element that nobody receives.
         refusal = self._check_again(waiter)
         if refusal is LATER:

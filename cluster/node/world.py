@@ -82,6 +82,9 @@ class Link(Protocol):
 
     def socket_state(self) -> SocketState: ...
 
+    def is_closing(self) -> bool:
+        """Returns whether either side has ended the connection, even if that has not been read yet."""
+
 
 class Endpoint(Protocol):
     """Receives a connection's events. `closed` is called exactly once, even if `connected` never was."""

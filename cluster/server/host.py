@@ -42,8 +42,6 @@ class SocketState(NamedTuple):
     """The part of the first queued buffer that is in memory, but does not wait for the peer to read."""
     has_output: bool = False
     """Whether anything is queued, even if the node has not tried to send it yet."""
-    is_closing: bool = False
-    """Whether the client has gone or is being disconnected. The engine learns of the close only later."""
 
 
 @value
@@ -243,6 +241,9 @@ class Host(Protocol):
     def bus_link_count(self) -> int: ...
 
     def socket_state(self, session: Session) -> SocketState: ...
+
+    def is_closing(self, session: Session) -> bool:
+        """Returns whether the client has gone or is being disconnected. Its session is closed only later."""
 
     def info_fields(self, section: str) -> dict[str, str | int]:
         """Returns a new dict of an INFO section's fields from the I/O layer, such as RDB status."""

@@ -46,6 +46,10 @@ def test_requests_already_read_run_after_the_client_disconnects(start: Start, tm
     until("all writes", lambda: client.get("k") == "5")
 
 
+def open_sockets(process):
+    return {each.fd for each in process.net_connections() if each.status == psutil.CONN_ESTABLISHED}
+
+
 def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_producer=None, relay=None):
     """The node is suspended, so that it reads the end of the connection and the push in one batch."""
     node = psutil.Process(pid)
@@ -55,6 +59,7 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
         worker.sendall(b"CLIENT ID\r\nBLPOP jobs 0\r\n")
         kill = b"CLIENT KILL ID %b" % worker.recv(100)[1:]
         until("the worker to block", lambda: any(each.info()["blocked_clients"] for each in admins))
+        descriptor = next((int(each["fd"]) for each in client.client_list() if each["cmd"] == "blpop"), None)
         if ending == "reset":
             worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         node.suspend()
@@ -63,8 +68,12 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
             worker.setblocking(False)
             with suppress(ssl.SSLWantReadError):
                 worker.unwrap()
+        if ending == "request":  # The node reads only that in the batch of the push.
+            worker.sendall(b"PING\r\n")
         if relay is not None:
             relay.kill()
+            # The cluster's fault proxy passes the close on a little later.
+            until("the end of the tunnel", lambda: descriptor not in open_sockets(node))
         if ending != "kill":
             worker.close()
         producer.sendall((kill if ending == "kill" else b"") + b"LPUSH jobs job\r\nINCR {jobs}pushed\r\n")
@@ -73,7 +82,9 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
     assert client.llen("jobs") == 1, ending
 
 
-@pytest.mark.parametrize("ending", ["close", "reset", "kill", *["close_notify"] * connecting.USES_TLS])
+@pytest.mark.parametrize(
+    "ending", ["close", "request", "reset", "kill", *["close_notify"] * connecting.USES_TLS]
+)
 def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
     node, client = ready(start, "--save", "")
     dial = partial(connecting.dial, client.get_connection_kwargs()["port"])
@@ -93,7 +104,8 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         dial = partial(socket.create_connection, (owner.host, owner.standalone_port), 60)
         direct = partial(socket.create_connection, (owner.host, owner.port), 60)
         client = redis.Redis(owner.host, owner.port)
-        push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct)
+        for ending in ("close", "request"):
+            push_after_a_worker_has_gone(owner.pid, dial, ending, client, admins, direct)
         # The node that the worker came through dies, which closes the whole tunnel.
         relay = next(each for each in cluster.nodes if each is not owner)
         dial = partial(socket.create_connection, (relay.host, relay.standalone_port), 60)

@@ -383,6 +383,9 @@ class ClientConnection:
     def socket_state(self) -> SocketState:
         return self._link.socket_state() if self._link is not None else SocketState()
 
+    def is_closing(self) -> bool:
+        return self._link is not None and self._link.is_closing()
+
     def note_progress(self) -> None:
         """Resets the idle timer if the client has read part of a long reply since the last call, as Redis
         does.

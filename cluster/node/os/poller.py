@@ -16,7 +16,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from starling.cluster.node.os.readiness import READING, WRITING, new_poll_set
+from starling.cluster.node.os.readiness import READING, WRITING, has_hung_up, new_poll_set
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
 from starling.cluster.node.world import Endpoint
@@ -349,8 +349,12 @@ class SocketLink:
         if has_output and type(self._queue[0]) is bytearray:
             retained_bytes = self._taken_bytes if self._is_full else len(self._queue[0])
         # CLIENT LIST asks for every client, and the constructor of a NamedTuple is interpreted.
-        state = self._descriptor, unsent_writes, is_reading, retained_bytes, has_output, self._is_ending
+        state = self._descriptor, unsent_writes, is_reading, retained_bytes, has_output
         return _new_tuple(SocketState, state)
+
+    def is_closing(self) -> bool:
+        """Asks the kernel, because the end may wait behind other input, or later in this batch."""
+        return self._is_ending or has_hung_up(self._descriptor)
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.

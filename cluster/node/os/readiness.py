@@ -10,6 +10,9 @@ READING: Final = select.POLLIN
 WRITING: Final = select.POLLOUT
 """Event masks. epoll uses the same values as poll()."""
 
+_HANG_UP: Final[int] = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
+"""Linux reports a FIN as POLLRDHUP, and macOS as POLLHUP."""
+
 MULTIPLEXING_API: Final = next(name for name in ("epoll", "kqueue", "poll") if hasattr(select, name))
 
 _TO_SELECTOR: Final = {
@@ -66,3 +69,11 @@ def new_poll_set() -> PollSet:
     if MULTIPLEXING_API == "epoll":
         return select.epoll()
     return SelectorPollSet()
+
+
+def has_hung_up(descriptor: int) -> bool:
+    """Returns whether a socket's peer has closed or reset it, without reading any input."""
+    poll = select.poll()
+    poll.register(descriptor, READING | _HANG_UP)
+    events = poll.poll(0)
+    return bool(events and events[0][1] & _HANG_UP)

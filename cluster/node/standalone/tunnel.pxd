@@ -31,7 +31,7 @@ cdef class Tunnel:
 
 @cython.final
 cdef class Stream:
-    cdef public object id, peer_address, local_address, on_drained, on_login
+    cdef public object id, peer_address, local_address, client, on_drained, on_login
     cdef Tunnel _tunnel
     cdef object _endpoint, _on_input, _output
     cdef bint _is_connected, _is_paused, _is_end_due
@@ -43,6 +43,7 @@ cdef class Stream:
     cpdef write(self, object data)
     cpdef unsent_bytes(self)
     @cython.locals(twin=Stream)
+    cpdef bint is_closing(self) except -1
     cpdef socket_state(self)
     cdef arrived(self, bytes data)
     cdef _deliver(self, bytes data)

@@ -64,6 +64,8 @@ class Carrier(Protocol):
 
     def socket_state(self) -> SocketState: ...
 
+    def is_closing(self) -> bool: ...
+
 
 class Tunnel:
     """One end of a tunnel, after the handshake. `accept` is None on a relay."""
@@ -90,6 +92,7 @@ class Tunnel:
         while self._last_id in self.streams:
             self._last_id = (self._last_id + 1) & 0xFFFFFFFF
         stream = Stream(self, self._last_id, client.peer_address, client.local_address, endpoint)
+        stream.client = client
         payload = " ".join(map(str, (*client.peer_address, *client.local_address, int(by_tls)))).encode()
         self._link_write(encode_frame(stream.id, OPEN, len(payload), payload))
         return stream
@@ -185,6 +188,8 @@ class Stream:
     ) -> None:
         self.id = stream_id
         self.peer_address, self.local_address = peer, local
+        self.client: Link | None = None
+        """On a relay, the client's own connection."""
         self.on_drained: Callable[[], None] | None = None
         """Called when output that had to wait has all been sent."""
         self.on_login: Callable[[bool], None] | None = None
@@ -225,17 +230,19 @@ class Stream:
 
     def socket_state(self) -> SocketState:
         """All streams of a tunnel show its descriptor."""
-        link, entry_end = self._tunnel.link.socket_state(), self._tunnel.entry_end
+        descriptor = self._tunnel.link.socket_state().descriptor
         output, retained_bytes = self._output or (), 0
         if output and isinstance(buffer := output[0].obj, bytearray):
             retained_bytes = len(buffer) - len(output[0])  # The sent part stays in memory with the rest.
-        is_closing = self._ending == CLOSE or link.is_closing
-        if entry_end is not None:
-            twin: Stream | None = entry_end.streams.get(self.id)
-            is_closing = is_closing or twin is None or bool(twin._ending)
-        return SocketState(
-            link.descriptor, len(output), not self._is_paused, retained_bytes, is_closing=is_closing
-        )
+        return SocketState(descriptor, len(output), not self._is_paused, retained_bytes)
+
+    def is_closing(self) -> bool:
+        if self._ending == CLOSE or self._tunnel.link.is_closing():
+            return True
+        if self._tunnel.entry_end is None:
+            return False
+        twin: Stream | None = self._tunnel.entry_end.streams.get(self.id)
+        return twin is None or bool(twin._ending) or (twin.client is not None and twin.client.is_closing())
 
     def report_login(self, *, is_logged_in: bool) -> None:
         """Lets the relay, which parses no requests, know which clients to close first at its own limits."""

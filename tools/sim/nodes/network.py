@@ -271,9 +271,10 @@ class SimLink:
 
     def socket_state(self) -> SocketState:
         """The peer's port stands in for a descriptor."""
-        return SocketState(
-            self.peer_address[1], int(self._unsent > 0), not self._paused, is_closing=self._closing
-        )
+        return SocketState(self.peer_address[1], int(self._unsent > 0), not self._paused)
+
+    def is_closing(self) -> bool:
+        return self._closing
 
     def _transmit(self, data: bytes | None) -> None:
         """Queues data for in-order delivery. None stands for the end of the stream."""

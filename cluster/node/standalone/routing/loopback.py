@@ -39,6 +39,9 @@ class _Pipe:
     def socket_state(self) -> SocketState:
         return SocketState()
 
+    def is_closing(self) -> bool:
+        return False
+
 
 class Loopback:
     """Serves the requests of one loop iteration as a batch, which shares one write to the AOF."""
