@@ -31,6 +31,7 @@ from starling.cluster.engine.routed import CONTROL, ENTRY_CHECKS, STREAM_CHECKS,
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
+from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
@@ -254,7 +255,7 @@ class Engine:
         """Returns whether the request can run here without the full check for a cluster redirect.
 
         A request without keys can, unless it may write during the hand-over of migrated slots. Otherwise its
-        keys must be in one slot, and one of these must hold:
+        keys must be in one slot (but see split_reads.py), and one of these must hold:
 
         - This node serves the slot.
         - This node is a replica for the slot, and a READONLY client is reading.
@@ -262,14 +263,14 @@ class Engine:
 
         In an unsharded cluster all slots have the same owner, so slot 0 stands for several.
         """
+        assert self._core is not None and self._serving_slots is not None
         slot = session.slot = entry.slot(argv) if entry.is_keyed else _NO_KEYS
         if slot < 0:
             if slot == _NO_KEYS:
                 return not ((entry.writes or entry.runs_scripts) and self._server.slot_state.holds_writes)
             if self._server.is_sharded:
-                return False
+                return is_split_read(session, entry) and serves_all(self._serving_slots, argv)
             slot = 0
-        assert self._core is not None and self._serving_slots is not None
         if self._serving_slots[slot]:
             return True
         if session.readonly and entry.only_reads:

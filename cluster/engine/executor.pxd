@@ -38,7 +38,8 @@ cdef class Executor:
                    spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace,
                    rewritten=list, outer_rewritten=list, propagation=Propagation)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
-    cdef _end_request(self, Session session, CommandEntry entry, list argv, long long spent_ns)
+    @cython.locals(is_atomic=cython.bint)
+    cdef _end_request(self, Session session, CommandEntry entry, list argv, object reply, long long spent_ns)
     @cython.locals(entry=CommandEntry, user=User)
     cpdef object call_from_exec(self, Session session, list argv)
     @cython.locals(client=Session)

@@ -11,6 +11,7 @@ from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
+from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.server.acl_errors import denied_in_exec
 from starling.cluster.server.context import Context
@@ -113,21 +114,29 @@ class Executor:
             stats.failed_calls += 1
             server.statistics.count_error(reply)
         if not propagation.depth:
-            self._end_request(session, entry, argv, spent_ns)
+            self._end_request(session, entry, argv, reply, spent_ns)
         if began_ns >> 20 != self.ended_ns >> 20:
             # About once a millisecond, so that probes are answered during a long run of short commands.
             handle_signals()
         return reply
 
-    def _end_request(self, session: Session, entry: CommandEntry, argv: list[bytes], spent_ns: int) -> None:
+    def _end_request(
+        self, session: Session, entry: CommandEntry, argv: list[bytes], reply: Reply, spent_ns: int
+    ) -> None:
         """Does the work that follows a client's request, but not each command of a transaction or script."""
         self._loop.command_ns += spent_ns
         if self._slot_stats.is_enabled:
             self._slot_stats.add(session.slot, spent_ns, command_bytes(argv), 0)
+        is_atomic = entry.is_atomic
         if session.slot == _SEVERAL_SLOTS:
-            self._server.statistics.cross_slot_requests += 1
+            if is_split_read(session, entry):
+                is_atomic = False  # A transaction must not mix the slots of the keys that have expired.
+                if self._slot_stats.is_enabled:
+                    count_by_slot(self._slot_stats, argv, reply, spent_ns)
+            else:
+                self._server.statistics.cross_slot_requests += 1
         if self._propagation.pending:
-            self._flush(session, entry.is_atomic)
+            self._flush(session, is_atomic)
         while self._deferred and not self._server.scripting.is_suspended:
             self._deferred.pop(0)()
         if self._waiters.ready and not self._server.scripting.is_suspended:

@@ -13,9 +13,10 @@ from typing import Final
 
 from starling.cluster.engine import checks
 from starling.cluster.engine.checks import PASS, Check, Request
+from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.scripting.scripts import ScriptError
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
+from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.client_origin import StreamState
 from starling.protocol.resp.types import NO_REPLY, ErrorReply, Reply
@@ -46,6 +47,7 @@ _TEMPORARY: Final = (
     checks.READ_ONLY,
 )
 _BEHIND: Final = b"TRYAGAIN An earlier request was not executed"
+_OTHER_SLOTS: Final = ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
 
 
 def session_fields(server: Server, session: Session) -> list[bytes]:
@@ -130,8 +132,16 @@ def _check_stream(server: Server, request: Request) -> Reply:
     if core.migrating or core.importing:
         return ErrorReply(b"TRYAGAIN A slot is open for a key-by-key move. Let it end, or run `starling fix`")
     if core.me.owned != stream.slots or core.slot_map.held_slots or not core.is_ok:
-        return ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
+        return _OTHER_SLOTS
     return PASS
+
+
+def _check_slots(server: Server, request: Request) -> Reply:
+    """The entry node splits a refused read by slot, and so learns of any redirect."""
+    if not is_split_read(request.session, request.entry) or request.entry.slot(request.argv) != SEVERAL_SLOTS:
+        return checks.check_slot(server, request)
+    assert server.core is not None
+    return PASS if serves_all(server.core.serving, request.argv) else _OTHER_SLOTS
 
 
 def _check_routable(_server: Server, request: Request) -> Reply:
@@ -140,7 +150,10 @@ def _check_routable(_server: Server, request: Request) -> Reply:
     return router.refusal(request.entry, request.argv)
 
 
-STREAM_CHECKS: Final[tuple[Check, ...]] = (_check_stream, *checks.CHECKS)
+STREAM_CHECKS: Final[tuple[Check, ...]] = (
+    _check_stream,
+    *(_check_slots if check is checks.check_slot else check for check in checks.CHECKS),
+)
 
 ENTRY_CHECKS: Final[tuple[Check, ...]] = (
     checks.check_protected,

@@ -72,6 +72,9 @@ class Capability(IntFlag):
     ROUTED_CLIENTS = 1 << 15
     """In a sharded cluster, the node serves the requests that others route to it from standalone-port."""
 
+    SPLIT_READS = 1 << 16
+    """The node serves a routed MGET, EXISTS or TOUCH for several of its slots."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

@@ -312,7 +312,7 @@ class RoutedClient:
             if entry.runs_scripts:
                 attach_script(self._server, request, entry, argv)
         elif is_splittable(entry, argv):
-            request = compound(run_split(entry, argv), argv)
+            request = compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         else:
             return False
         self.session.last_command = entry.name

@@ -49,13 +49,13 @@ class Dispatcher:
 
     def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
         session = self._session
+        self._pipeline.begin()
         procedure = self._procedure(entry, argv, queued)
         request = self._single(entry, argv) if procedure is None else compound(procedure, argv)
         if request is None:
             return False
         request.is_silent = session.skips or not session.replies_on
         request.size_bytes = session.queued_bytes
-        self._pipeline.begin()
         self._pipeline.add(request)
         self._pipeline.is_draining = argv[0] not in self._ordinary or session.slot == NO_KEYS
         return True
@@ -100,7 +100,7 @@ class Dispatcher:
         if entry.is_keyed and entry.first_arg_index == 1 and entry.flags.isdisjoint(("blocking", "pubsub")):
             self._ordinary[argv[0].lower()] = self._ordinary[argv[0].upper()] = entry
         if session.slot == SEVERAL_SLOTS:
-            return compound(run_split(entry, argv), argv)
+            return compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         request = Request(argv, session.slot, entry.may_replicate)
         if entry.runs_scripts:
             attach_script(self._tunnels.server, request, entry, argv)

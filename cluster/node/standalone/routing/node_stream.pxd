@@ -23,7 +23,7 @@ cdef class Replies:
 cdef class NodeStream:
     cdef public Stream link
     cdef public str node_id
-    cdef public bint is_closed, needs_resume, has_written, has_unconfirmed_writes
+    cdef public bint is_closed, needs_resume, takes_split_reads, has_written, has_unconfirmed_writes
     cdef public set scripts
     cdef bytearray out
     cdef bint _is_accepted, _has_ended

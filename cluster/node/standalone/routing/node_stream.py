@@ -64,7 +64,7 @@ class NodeStream:
     def __init__(self, node_id: str, token: bytes, replies: Replies) -> None:
         self.node_id = node_id
         self.is_closed = self._is_accepted = self._has_ended = False
-        self.needs_resume = True
+        self.needs_resume = self.takes_split_reads = True
         self.has_written = self.has_unconfirmed_writes = False
         """Whether any write was sent, and any since the last successful WAIT."""
         self._token = token

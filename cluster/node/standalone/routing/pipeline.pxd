@@ -5,6 +5,7 @@ from starling.cluster.node.standalone.routing.request cimport Request
 from starling.protocol.resp.primitives cimport add_bytes, command_bytes, new_buffer
 
 cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
+cdef int _SEVERAL_SLOTS
 
 
 @cython.final
@@ -20,6 +21,7 @@ cdef class Pipeline:
 
     cdef Py_ssize_t memory_bytes(self) except -1
     cpdef begin(self)
+    cpdef list owner_ids(self)
     @cython.locals(is_full=cython.bint)
     cdef bint accepts(self) except -1
     cpdef add(self, Request request)

@@ -13,11 +13,16 @@ from typing import Final
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
 from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
+from starling.cluster.node.standalone.routing.splitting import split_returned
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
-from starling.cluster.session.session import Session
+from starling.cluster.session.session import SEVERAL_SLOTS, Session
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.primitives import add_bytes, command_bytes, new_buffer
+
+_SEVERAL_SLOTS = SEVERAL_SLOTS
+"""A C constant in the compiled build."""
 
 REQUESTS_MAX: Final = 128
 """This also limits the replies that the owners hold for a client that does not read."""
@@ -85,6 +90,10 @@ class Pipeline:
         elif owner_ids is not self._owner_ids:
             self.is_draining = True
 
+    def owner_ids(self) -> list[str]:
+        """Returns the slot map for new requests."""
+        return self._owner_ids or self._owners.snapshot()
+
     def accepts(self) -> bool:
         is_full = (
             self.count >= REQUESTS_MAX or self._request_bytes + self.replies.size_bytes >= _BUFFERED_BYTES_MAX
@@ -128,6 +137,9 @@ class Pipeline:
             stream = self._open(node_id, request)
             if stream is None:
                 return
+        if request.slot == _SEVERAL_SLOTS and not stream.takes_split_reads:
+            self.replies.give_back(request, b"")
+            return
         if stream.out is None:
             self._unflushed.append(stream)
         if stream.needs_resume:
@@ -145,6 +157,7 @@ class Pipeline:
                 self.replies.fail(request, tunnel)
             return None
         stream = self.streams[node_id] = NodeStream(node_id, self._tunnels.token, self.replies)
+        stream.takes_split_reads = not self._tunnels.core.peers[node_id].lacks(Capability.SPLIT_READS)
         stream.link = tunnel.open(self._link, stream, by_tls=by_tls)
         return stream
 
@@ -227,6 +240,10 @@ class Pipeline:
         if request.procedure is None:
             self._resend(request)
             return
+        if self.replies.has_returned and request.parts:
+            added_bytes = _REQUEST_BYTES * split_returned(request.parts)
+            request.size_bytes += added_bytes
+            self._request_bytes += added_bytes
         while not request.is_done:
             is_ready = bool(request.parts) or self._may_retry(request)
             for part in request.parts or ():

@@ -3,13 +3,18 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry
 from starling.cluster.node.standalone.routing.request cimport Request, first_error, to_array
 from starling.protocol.keyslot cimport key_slot
-from starling.protocol.resp.reply_scanner cimport join_arrays, split_array
+from starling.protocol.resp.reply_scanner cimport split_array
 
 
 cpdef bint is_splittable(CommandEntry entry, list argv) except -1
 @cython.locals(index=Py_ssize_t, command=list, slot=object)
-cpdef dict split(CommandEntry entry, list argv)
-cpdef list merge(CommandEntry entry, list argv, list replies)
-cdef list _parts(CommandEntry entry, list argv)
+cpdef dict split(list argv, Py_ssize_t key_step)
+@cython.locals(values=dict, number=Py_ssize_t, index=Py_ssize_t, command=list, elements=list)
+cpdef list merge(CommandEntry entry, list argv, list commands, list replies)
+@cython.locals(count=Py_ssize_t, index=Py_ssize_t, part=Request)
+cpdef Py_ssize_t split_returned(list parts) except -1
+cdef list _by_slot(list argv, Py_ssize_t key_step, bint writes)
+@cython.locals(parts=dict, index=Py_ssize_t, part=Request)
+cdef list _by_shard(list argv, list owner_ids)
 @cython.locals(part=Request)
-cdef list _replies(list parts)
+cdef list _merge_parts(CommandEntry entry, list argv, list parts)

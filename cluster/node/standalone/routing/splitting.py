@@ -1,6 +1,6 @@
-"""Splits MGET, MSET, DEL, UNLINK, EXISTS and TOUCH by slot, and merges the replies.
+"""Splits MGET, MSET, DEL, UNLINK, EXISTS and TOUCH, and merges the replies.
 
-Splitting by shard would need fewer requests, but a slot migration cannot follow a write to several slots.
+Reads are split by shard. Writes are split by slot, because a slot migration cannot follow a write to several.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.split_reads import SPLIT_READS
 from starling.cluster.node.standalone.routing.request import (
     IN_PART,
     Pieces,
@@ -17,17 +18,18 @@ from starling.cluster.node.standalone.routing.request import (
     to_array,
     to_integer,
 )
+from starling.cluster.session.session import SEVERAL_SLOTS
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.reply_scanner import join_arrays, split_array
+from starling.protocol.resp.reply_scanner import split_array
 
-SPLITTABLE: Final = frozenset(("mget", "mset", "del", "unlink", "exists", "touch"))
+SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink"}
 
 
 def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:
     return entry.name in SPLITTABLE and (len(argv) - 1) % entry.key_step == 0
 
 
-def split(entry: CommandEntry, argv: list[bytes]) -> dict[int, list[bytes]]:
+def split(argv: list[bytes], key_step: int) -> dict[int, list[bytes]]:
     """Returns the command for each slot."""
     commands: dict[int, list[bytes]] = {}
     index = 1
@@ -39,14 +41,16 @@ def split(entry: CommandEntry, argv: list[bytes]) -> dict[int, list[bytes]]:
             command = commands[slot] = [argv[0], key]
         else:
             command.append(key)
-        if entry.key_step == 2:  # MSET
+        if key_step == 2:  # MSET
             command.append(argv[index + 1])
-        index += entry.key_step
+        index += key_step
     return commands
 
 
-def merge(entry: CommandEntry, argv: list[bytes], replies: list[Pieces]) -> Pieces:
-    """Returns the command's reply, given those to the commands of split(), in their order."""
+def merge(
+    entry: CommandEntry, argv: list[bytes], commands: list[list[bytes]], replies: list[Pieces]
+) -> Pieces:
+    """Returns the command's reply, given those to the commands into which it was split."""
     error = first_error(replies)
     if error is not None and entry.writes and replies.count(error) < len(replies):
         return [b"".join(error)[:-2] + IN_PART + b"\r\n"]
@@ -54,25 +58,52 @@ def merge(entry: CommandEntry, argv: list[bytes], replies: list[Pieces]) -> Piec
         return error or replies[0]
     if entry.name != "mget":
         return [b":%d\r\n" % sum(map(to_integer, replies))]
-    if len(replies) == len(argv) - 1:  # Each key has a slot of its own, so they are in order.
-        return join_arrays(len(replies), replies)
-    slots = [key_slot(key) for key in argv[1:]]
-    values = dict(zip(dict.fromkeys(slots), [iter(split_array(each)) for each in replies], strict=True))
-    return to_array([next(values[slot]) for slot in slots])
+    values: dict[bytes, Pieces] = {}
+    for number in range(len(commands)):
+        command, elements = commands[number], split_array(replies[number])
+        for index in range(len(elements)):
+            values[command[index + 1]] = elements[index]
+    return to_array([values[argv[index]] for index in range(1, len(argv))])
 
 
-def run_split(entry: CommandEntry, argv: list[bytes]) -> Procedure:
-    parts = _parts(entry, argv)
+def run_split(entry: CommandEntry, argv: list[bytes], owner_ids: list[str]) -> Procedure:
+    """`owner_ids` is the pipeline's slot map. The pipeline may replace parts, with split_returned()."""
+    is_read = entry.name in SPLIT_READS
+    parts = _by_shard(argv, owner_ids) if is_read else _by_slot(argv, entry.key_step, entry.writes)
     yield parts
-    return merge(entry, argv, _replies(parts))
+    return _merge_parts(entry, argv, parts)
+
+
+def split_returned(parts: list[Request]) -> int:
+    """Splits the reads by slot that a shard has not executed. Returns how many parts that adds."""
+    count = len(parts)
+    for index in range(count):
+        part = parts[index]
+        if part.slot == SEVERAL_SLOTS and not (part.is_sent or part.is_done):
+            parts[index], *others = _by_slot(part.argv, 1, writes=False)
+            parts += others
+    return len(parts) - count
 
 
 # Cython cannot type the variables of a generator, so these loops are outside it.
 
 
-def _parts(entry: CommandEntry, argv: list[bytes]) -> list[Request]:
-    return [Request(command, slot, entry.writes) for slot, command in split(entry, argv).items()]
+def _by_slot(argv: list[bytes], key_step: int, writes: bool) -> list[Request]:
+    return [Request(command, slot, writes) for slot, command in split(argv, key_step).items()]
 
 
-def _replies(parts: list[Request]) -> list[Pieces]:
-    return [part.reply for part in parts]
+def _by_shard(argv: list[bytes], owner_ids: list[str]) -> list[Request]:
+    parts: dict[str, Request] = {}
+    for index in range(1, len(argv)):
+        key = argv[index]
+        node_id = owner_ids[key_slot(key)]
+        part = parts.get(node_id)
+        if part is None:
+            part = parts[node_id] = Request([argv[0]], SEVERAL_SLOTS, writes=False)
+            part.node_id = node_id
+        part.argv.append(key)
+    return list(parts.values())
+
+
+def _merge_parts(entry: CommandEntry, argv: list[bytes], parts: list[Request]) -> Pieces:
+    return merge(entry, argv, [part.argv for part in parts], [part.reply for part in parts])

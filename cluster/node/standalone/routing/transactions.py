@@ -102,11 +102,11 @@ class Transactions:
     def _execute_by_slot(self, argv: list[bytes], queue: Queue) -> Procedure:
         """Runs one transaction per slot. If one fails as a whole, each of its commands gets that error."""
         queues: dict[int, Queue] = {}
-        slots_of = []
+        parts_of = []
         for entry, command in queue:
             slot = entry.slot(command)
-            parts = split(entry, command) if slot == SEVERAL_SLOTS else {slot: command}
-            slots_of.append(list(parts))
+            parts = split(command, entry.key_step) if slot == SEVERAL_SLOTS else {slot: command}
+            parts_of.append(parts)
             for slot, part in parts.items():
                 queues.setdefault(slot, []).append((entry, part))
         requests = {slot: self._request(argv, slot, each) for slot, each in queues.items()}
@@ -116,8 +116,8 @@ class Transactions:
         replies = {slot: _elements(request.reply, len(queues[slot])) for slot, request in requests.items()}
         return to_array(
             [
-                merge(entry, command, [next(replies[slot]) for slot in slots])
-                for (entry, command), slots in zip(queue, slots_of, strict=True)
+                merge(entry, command, list(parts.values()), [next(replies[slot]) for slot in parts])
+                for (entry, command), parts in zip(queue, parts_of, strict=True)
             ]
         )
 
