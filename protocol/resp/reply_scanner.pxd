@@ -17,9 +17,29 @@ cdef class ReplyScanner:
     cdef void _end_line(self, int mark, long long length) noexcept
 
 
+@cython.final
+cdef class _Array:
+    cdef list _pieces
+    cdef bytearray _out
+
+    cdef add(self, bytes piece)
+    cdef list pieces(self)
+
+
+@cython.final
+cdef class _Elements:
+    cdef list _pieces
+    cdef Py_ssize_t _index, _at
+
+    @cython.locals(piece=bytes, end=Py_ssize_t)
+    cdef copy_next(self, ReplyScanner scanner, _Array array)
+
+
 @cython.locals(index=Py_ssize_t, at=Py_ssize_t, piece=bytes, rest=list)
 cpdef list after_header(list pieces)
-@cython.locals(array=list, piece=bytes, at=Py_ssize_t, size=Py_ssize_t, is_header=cython.bint)
+@cython.locals(joined=_Array, piece=bytes)
 cpdef list join_arrays(Py_ssize_t count, list arrays)
+@cython.locals(joined=_Array, scanner=ReplyScanner, sources=list, source=_Elements)
+cpdef list interleave_arrays(list arrays, list order)
 @cython.locals(scanner=ReplyScanner, piece=bytes, at=Py_ssize_t, end=Py_ssize_t, element=list)
 cpdef list split_array(list pieces)

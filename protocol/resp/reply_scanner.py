@@ -77,24 +77,61 @@ def after_header(pieces: list[bytes]) -> list[bytes]:
     return []
 
 
+class _Array:
+    """Builds an encoded array from parts of others. Only small pieces are copied."""
+
+    def __init__(self, count: int) -> None:
+        self._pieces: list[bytes] = []
+        self._out = new_buffer(0)
+        add_header(self._out, b"*", count)
+
+    def add(self, piece: bytes) -> None:
+        if len(self._out) + len(piece) <= _JOINED_BYTES_MAX:
+            add_bytes(self._out, piece)
+        else:
+            self.pieces().append(piece)
+
+    def pieces(self) -> list[bytes]:
+        if self._out:
+            self._pieces.append(bytes(self._out))
+            self._out = new_buffer(0)
+        return self._pieces
+
+
+class _Elements:
+    """Reads an encoded array one element at a time."""
+
+    def __init__(self, pieces: list[bytes]) -> None:
+        self._pieces = after_header(pieces)
+        self._index = self._at = 0
+
+    def copy_next(self, scanner: ReplyScanner, array: _Array) -> None:
+        while True:
+            piece = self._pieces[self._index]
+            end = scanner.scan(piece, self._at)
+            array.add(piece[self._at : len(piece) if end < 0 else end])
+            if end >= 0:
+                self._at = end
+                return
+            self._index, self._at = self._index + 1, 0
+
+
 def join_arrays(count: int, arrays: list[list[bytes]]) -> list[bytes]:
-    """Returns one encoded array with the `count` elements of several. Only small pieces are copied."""
-    pieces: list[bytes] = []
-    out = new_buffer(0)
-    add_header(out, b"*", count)
+    """Returns one encoded array with the `count` elements of several."""
+    joined = _Array(count)
     for array in arrays:
-        is_header = True
-        for piece in array:
-            at, size = 0, len(piece)
-            while is_header and at < size:
-                is_header = piece[at] != _NEWLINE
-                at += 1
-            if len(out) + size <= _JOINED_BYTES_MAX:
-                add_bytes(out, piece[at:])
-            elif at < size:
-                pieces += [bytes(out), piece[at:]] if out else [piece[at:]]
-                out.clear()
-    return [*pieces, bytes(out)] if out else pieces
+        for piece in after_header(array):
+            joined.add(piece)
+    return joined.pieces()
+
+
+def interleave_arrays(arrays: list[list[bytes]], order: list[int]) -> list[bytes]:
+    """Returns an encoded array that has, for each index in `order`, the next element of that array."""
+    joined, scanner, sources = _Array(len(order)), ReplyScanner(), [_Elements(array) for array in arrays]
+    for index in order:
+        source = sources[index]
+        source.copy_next(scanner, joined)
+    return joined.pieces()
 
 
 def split_array(pieces: list[bytes]) -> list[list[bytes]]:

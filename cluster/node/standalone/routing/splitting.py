@@ -15,12 +15,11 @@ from starling.cluster.node.standalone.routing.request import (
     Procedure,
     Request,
     first_error,
-    to_array,
     to_integer,
 )
 from starling.cluster.session.session import SEVERAL_SLOTS
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.reply_scanner import split_array
+from starling.protocol.resp.reply_scanner import interleave_arrays
 
 SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink"}
 
@@ -58,12 +57,11 @@ def merge(
         return error or replies[0]
     if entry.name != "mget":
         return [b":%d\r\n" % sum(map(to_integer, replies))]
-    values: dict[bytes, Pieces] = {}
-    for number in range(len(commands)):
-        command, elements = commands[number], split_array(replies[number])
-        for index in range(len(elements)):
-            values[command[index + 1]] = elements[index]
-    return to_array([values[argv[index]] for index in range(1, len(argv))])
+    number_of: dict[bytes, int] = {}
+    for number, command in enumerate(commands):
+        for index in range(1, len(command)):
+            number_of[command[index]] = number
+    return interleave_arrays(replies, [number_of[argv[index]] for index in range(1, len(argv))])
 
 
 def run_split(entry: CommandEntry, argv: list[bytes], owner_ids: list[str]) -> Procedure:
