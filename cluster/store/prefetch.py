@@ -18,3 +18,7 @@ def prefetch(slots: list[Slot], requests: list[list[bytes]]) -> None:
     It guesses which arguments are the key and the member, and a wrong guess is harmless. It does nothing in
     the pure-Python build, which cannot issue prefetch instructions.
     """
+
+
+def prefetch_next(slots: list[Slot], keys: tuple[bytes, ...], start: int) -> None:
+    """Does the same for the keys of one request, a batch at a time. Call it before looking up each key."""

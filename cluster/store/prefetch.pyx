@@ -28,12 +28,28 @@ cdef enum:
 
 cpdef prefetch(list slots, list requests):
     cdef KeyData* entries[BATCH]
-    cdef Py_ssize_t start = 0, count
+    cdef void* keys[BATCH]
+    cdef Py_ssize_t start = 0, count, at
     while start < len(requests):
         count = min(<Py_ssize_t>BATCH, len(requests) - start)
-        fetch_keys(slots, requests, start, count, entries)
+        for at in range(count):
+            key = argument_at(<list>requests[start + at], key_index(<list>requests[start + at]))
+            keys[at] = NULL if key is None else <void*>key
+        fetch_keys(slots, keys, count, entries)
         fetch_members(requests, start, count, entries)
         start += count
+
+
+cpdef prefetch_next(list slots, tuple keys, Py_ssize_t start):
+    cdef KeyData* entries[BATCH]
+    cdef void* batch[BATCH]
+    cdef Py_ssize_t count = min(<Py_ssize_t>BATCH, len(keys) - start), at
+    if start % BATCH or count < 2:
+        return
+    for at in range(count):
+        key = <bytes?>keys[start + at]
+        batch[at] = <void*>key if PyBytes_GET_SIZE(key) <= ARGUMENT_BYTES_MAX else NULL
+    fetch_keys(slots, batch, count, entries)
 
 
 cdef inline bytes argument_at(list argv, int index):
@@ -55,8 +71,8 @@ cdef inline int key_index(list argv) noexcept:
     return 1
 
 
-cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, KeyData** entries):
-    """Prefetches the keys of `count` pipelined requests from index `start` into the CPU cache.
+cdef fetch_keys(list slots, void** keys, int count, KeyData** entries):
+    """Prefetches `count` keys into the CPU cache, skipping those that are NULL.
 
     It sets `entries[i]` to the entry that probably belongs to the i-th key, or to NULL.
     """
@@ -65,7 +81,7 @@ cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, KeyData*
     cdef bytes key, previous_key = None
     cdef int at
     for at in range(count):
-        key = argument_at(<list>requests[start + at], key_index(<list>requests[start + at]))
+        key = None if keys[at] == NULL else <bytes>keys[at]
         if key is None:
             tables[at] = NULL
         elif (

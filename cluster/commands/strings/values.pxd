@@ -11,6 +11,7 @@ from starling.cluster.commands.strings.comparisons cimport compare
 from starling.cluster.commands.tokens cimport int64, int64_between
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.key_entry cimport KeyEntry, expiry_of, string_size, value_in
+from starling.cluster.store.prefetch cimport prefetch_next
 from starling.cluster.store.string_edits cimport write_in_place
 from starling.cluster.store.values.bits cimport padded
 from starling.cluster.store.values.integers cimport integer_text
@@ -18,6 +19,7 @@ from starling.cluster.store.values.integers cimport integer_text
 
 cdef object _get(Context ctx, bytes key)
 cdef object _immutable(Context ctx, bytes key, object value)
+@cython.locals(index=Py_ssize_t)
 cdef object _mget(Context ctx, tuple keys)
 cdef object _strlen(Context ctx, bytes key)
 @cython.locals(start=cython.longlong, end=cython.longlong, size=cython.longlong)

@@ -18,6 +18,7 @@ from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
 from starling.cluster.store.key_entry import KeyEntry, expiry_of, string_size, value_in
+from starling.cluster.store.prefetch import prefetch_next
 from starling.cluster.store.string_edits import write_in_place
 from starling.cluster.store.values.bits import padded
 from starling.cluster.store.values.integers import integer_text
@@ -83,7 +84,8 @@ def mget(ctx: Context, *keys: bytes) -> Reply:
 
 def _mget(ctx: Context, keys: tuple[bytes, ...]) -> Reply:
     values: list[Reply] = []
-    for key in keys:
+    for index, key in enumerate(keys):
+        prefetch_next(ctx.db.slots, keys, index)
         value = ctx.db.get(key)
         if type(value) is bytes:
             values.append(value)

@@ -91,15 +91,15 @@ def _by_slot(argv: list[bytes], key_step: int, writes: bool) -> list[Request]:
 
 
 def _by_shard(argv: list[bytes], owner_ids: list[str]) -> list[Request]:
+    # In a loop of their own, the cache misses in the slot map overlap.
+    node_ids = [owner_ids[key_slot(argv[index])] for index in range(1, len(argv))]
     parts: dict[str, Request] = {}
-    for index in range(1, len(argv)):
-        key = argv[index]
-        node_id = owner_ids[key_slot(key)]
+    for index, node_id in enumerate(node_ids, 1):
         part = parts.get(node_id)
         if part is None:
             part = parts[node_id] = Request([argv[0]], SEVERAL_SLOTS, writes=False)
             part.node_id = node_id
-        part.argv.append(key)
+        part.argv.append(argv[index])
     return list(parts.values())
 
 
