@@ -64,8 +64,11 @@ class Unblocker:
 
     def _serve(self, waiter: Waiter, db_key: DbKey) -> None:
         session = waiter.session
-        if session.close_after_reply or self._server.host.is_closing(session):
+        if session.close_after_reply:
             return  # It would pop an element that nobody receives.
+        if self._server.host.is_closing(session):
+            session.close()  # Behind a long pipeline, its end would never be read.
+            return
         refusal = self._check_again(waiter)
         if refusal is LATER:
             self._waiters.touch_at(db_key, 0)

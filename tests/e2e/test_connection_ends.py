@@ -112,6 +112,30 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct, relay)
 
 
+def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipeline() -> None:
+    with Cluster(one_address=True, replicas=0, cluster_settle_ms=100) as cluster:
+        owner, pop = cluster.primary_of("jobs"), b"BLPOP jobs 0\r\n"
+        other = next(each for each in cluster.nodes if each is not owner)
+        client = redis.Redis(owner.host, owner.port)
+        ways = (owner, owner.port, 20), (owner, owner.standalone_port, 18), (other, other.standalone_port, 18)
+        for node, port, pause_bits in ways:
+            with socket.create_connection((node.host, port), 20) as worker:
+                admin = redis.Redis(node.host, node.port)
+                worker.sendall(pop)
+                until("the worker to block", lambda: client.info()["blocked_clients"])
+                worker.sendall(pop * ((1 << pause_bits) // len(pop) + 1))
+                until(
+                    "the pause", lambda at=admin: any("r" not in each["events"] for each in at.client_list())
+                )
+                worker.shutdown(socket.SHUT_WR)
+                if node is other:
+                    until("the end to arrive", lambda: not client.info()["blocked_clients"])
+                client.rpush("jobs", "job")
+                with suppress(ConnectionResetError):
+                    assert worker.recv(100) == b""
+            assert client.lpop("jobs") == b"job"
+
+
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
     _, client = ready(start, "--save", "")
     client.setrange("large", 30_000_000, "x")

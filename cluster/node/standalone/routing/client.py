@@ -142,7 +142,11 @@ class RoutedClient:
             self.session.origin = self.session.origin._replace(router=None)  # This breaks a reference cycle.
 
     def tick(self) -> None:
-        """Keeps `timeout` from closing a client that waits for a shard."""
+        """Keeps `timeout` from closing a client that waits for a shard. Also finds the end of a blocked
+        client behind input that is not being read, which a key on another node would never learn of.
+        """
+        if self._is_paused and self.session.waiting is self._dispatcher and self._link.is_closing():
+            self.peer_closed()
         if self._pipeline.count and not self._recheck_ms:
             self.session.last_interaction_ms = self._world.now_ms()
 

@@ -202,8 +202,12 @@ class NodeStream:
                 self._replies.give_back(
                     request, b"MASTERDOWN The key's node does not accept this node's tunnel"
                 )
-            elif request is self._replies.begun or self._has_ended:
+            elif request is self._replies.begun or self._has_ended or self._is_abandoned(request):
                 self._replies.is_truncated = True
             else:
                 self._replies.fail(request, LOST)
         self._replies.on_change()
+
+    def _is_abandoned(self, request: Request) -> bool:
+        """Returns whether a blocked request's client has gone. Its later requests must not run."""
+        return request.blocks() and self.link.client is not None and self.link.client.is_closing()

@@ -263,8 +263,7 @@ class Pipeline:
         """Returns whether the next attempt is due. Otherwise schedules it, or ends the request."""
         now_ms = self._tunnels.world.now_ms()
         # BLPOP may have been blocked for hours since its last attempt.
-        blocks = request.options is not None and request.options.before_resend is not None
-        if blocks and now_ms - request.retried_ms > _BRIEF_WAIT_MS:
+        if request.blocks() and now_ms - request.retried_ms > _BRIEF_WAIT_MS:
             request.retries = 0
         if not request.retries:
             request.waiting_since_ms = request.retried_ms = now_ms

@@ -17,6 +17,8 @@ cdef class Request:
     cdef public bint writes, is_silent, is_asking, is_sent, is_done, was_refused
     cdef public long long size_bytes, reply_bytes, queue_replies, retries, waiting_since_ms, retried_ms
 
+    cpdef bint blocks(self) except -1
+
 
 @cython.locals(request=Request)
 cpdef Request compound(object procedure, list argv)

@@ -66,6 +66,9 @@ class Request:
         """The error that says why it has not been executed yet."""
         self.retries = self.waiting_since_ms = self.retried_ms = 0
 
+    def blocks(self) -> bool:
+        return self.options is not None and self.options.before_resend is not None
+
 
 def compound(procedure: Procedure, argv: list[bytes]) -> Request:
     request = Request(argv, NO_KEYS, writes=False)
