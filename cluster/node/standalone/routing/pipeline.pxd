@@ -4,7 +4,7 @@ from starling.cluster.node.standalone.routing.node_stream cimport NodeStream, Re
 from starling.cluster.node.standalone.routing.request cimport Request
 from starling.protocol.resp.primitives cimport add_bytes, command_bytes, new_buffer
 
-cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
+cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES, _RESENT_PARTS_MAX
 cdef int _SEVERAL_SLOTS
 
 
@@ -35,7 +35,7 @@ cdef class Pipeline:
     cdef bytearray take_replies(self)
     @cython.locals(taken=Py_ssize_t, piece=bytes)
     cdef bint _take(self, Request request, bytearray out) except -1
-    @cython.locals(part=Request, is_ready=cython.bint)
+    @cython.locals(part=Request, is_ready=cython.bint, sent_count=cython.longlong)
     cdef _advance(self, Request request)
     cdef _resend(self, Request request)
     @cython.locals(is_full=cython.bint)

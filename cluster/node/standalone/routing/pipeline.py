@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from starling.cluster.engine.routed import session_fields
+from starling.cluster.engine.routed import BEHIND, session_fields
 from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
 from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
@@ -31,6 +31,8 @@ _BUFFERED_BYTES_MAX: Final = 1 << 18
 _REQUEST_BYTES: Final = 400
 """The memory of a request beyond its encoded size."""
 _IMMEDIATE_RETRIES: Final = 2
+_RESENT_PARTS_MAX: Final = 16
+"""How many parts of a request are resent together. A refusal returns all those behind it too."""
 _RETRY_MAX_MS: Final = 500
 _BRIEF_WAIT_MS: Final = 1000
 _LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
@@ -246,15 +248,21 @@ class Pipeline:
             self._request_bytes += added_bytes
         while not request.is_done:
             is_ready = bool(request.parts) or self._may_retry(request)
+            sent_count = 0
             for part in request.parts or ():
-                self._resend(part)
+                if sent_count < _RESENT_PARTS_MAX:
+                    self._resend(part)
+                sent_count += part.is_sent
                 is_ready = is_ready and part.is_done
             if not is_ready:
                 return
             self._step(request)
 
     def _resend(self, request: Request) -> None:
-        while not (request.is_done or request.is_sent) and self._may_retry(request):
+        while not (request.is_done or request.is_sent):
+            # After the first time, only a request's own refusals count as retries.
+            if not ((request.retries and request.obstacle == BEHIND) or self._may_retry(request)):
+                return
             if request.options is not None and request.options.before_resend is not None:
                 request.options.before_resend()
             self._send(request)

@@ -85,3 +85,18 @@ def test_slot_statistics_count_each_key_as_a_request_of_its_own():
     client.pipeline(*(["MGET", key] for key in keys))
     assert all(together)
     assert traffic() == [2 * count for count in together]
+
+
+def test_a_read_of_many_open_slots_does_not_back_off_while_it_progresses():
+    cluster = Routed(standalone_wait_ms="3000")
+    (_, source, target), client = cluster.shards, cluster.plain()
+    keys = [cluster.key_on(source, f"{number}:").encode() for number in range(60)]
+    assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
+    assert client.call("MSET", *(arg for key in keys for arg in (key, key))) == b"OK"
+    for key in keys:
+        slot = str(key_slot(key))
+        assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
+        assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
+        assert source.call("MIGRATE", target.host, "7000", key, "0", "1000") == b"OK"
+    assert client.call("MGET", *keys) == keys
+    assert client.call("DEL", *keys) == len(keys)
