@@ -46,7 +46,7 @@ _TEMPORARY: Final = (
     *(b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN ", b"MASTERDOWN ", b"LOADING "),
     checks.READ_ONLY,
 )
-BEHIND: Final = b"TRYAGAIN An earlier request was not executed"
+_BEHIND: Final = b"TRYAGAIN An earlier request was not executed"
 _OTHER_SLOTS: Final = ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
 
 
@@ -112,7 +112,7 @@ def mark_rejection(server: Server, session: Session, stream: StreamState, error:
     """
     if not (stream.halt or error.startswith(_TEMPORARY)):
         return error
-    stream.halt = stream.halt or BEHIND
+    stream.halt = stream.halt or _BEHIND
     session.refresh()
     target = ""
     if server.core is not None and error.startswith((b"MOVED ", b"ASK ")):

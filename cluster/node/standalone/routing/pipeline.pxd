@@ -28,15 +28,16 @@ cdef class Pipeline:
     @cython.locals(stream=NodeStream)
     cdef flush(self)
     @cython.locals(stream=NodeStream)
-    cdef _send(self, Request request)
+    cdef _send(self, Request request, list owner_ids)
     @cython.locals(part=Request)
     cdef _step(self, Request request)
     @cython.locals(request=Request, out=bytearray)
     cdef bytearray take_replies(self)
     @cython.locals(taken=Py_ssize_t, piece=bytes)
     cdef bint _take(self, Request request, bytearray out) except -1
-    @cython.locals(part=Request, is_ready=cython.bint, sent_count=cython.longlong)
     cdef _advance(self, Request request)
+    @cython.locals(part=Request, first=Request, is_due=cython.bint, sent_count=cython.longlong)
+    cdef bint _resend_parts(self, list parts) except -1
     cdef _resend(self, Request request)
     @cython.locals(is_full=cython.bint)
     cdef throttle(self, bint is_backed_up)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from starling.cluster.engine.routed import BEHIND, session_fields
+from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
 from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
@@ -107,7 +107,7 @@ class Pipeline:
         self.count += 1
         request.size_bytes += _REQUEST_BYTES + command_bytes(request.argv)
         if request.procedure is None:
-            self._send(request)
+            self._send(request, self._owner_ids)
         else:
             self._step(request)
             request.size_bytes += _REQUEST_BYTES * len(request.parts or ())
@@ -123,17 +123,18 @@ class Pipeline:
         if not self.count:
             self._owner_ids = None  # Idle clients would keep many old slot maps in memory.
 
-    def _send(self, request: Request) -> None:
+    def _send(self, request: Request, owner_ids: list[str] | None) -> None:
+        """Without `owner_ids`, it uses the latest slot map."""
         if request.options is not None and request.options.node_id:
             node_id = request.options.node_id
         elif request.node_id:
             node_id = request.node_id
         elif request.slot < 0:
             node_id = self._tunnels.any_primary_id()
-        elif request.retries or self._owner_ids is None:
+        elif owner_ids is None:
             node_id = self._owners.id_of(request.slot)
         else:
-            node_id = self._owner_ids[request.slot]
+            node_id = owner_ids[request.slot]
         stream = self.streams.get(node_id)
         if stream is None or stream.is_closed:
             stream = self._open(node_id, request)
@@ -186,7 +187,7 @@ class Pipeline:
                 self.replies.add(request, piece)
             return
         for part in request.parts:
-            self._send(part)
+            self._send(part, self._owner_ids)
 
     # The oldest request
 
@@ -247,25 +248,40 @@ class Pipeline:
             request.size_bytes += added_bytes
             self._request_bytes += added_bytes
         while not request.is_done:
-            is_ready = bool(request.parts) or self._may_retry(request)
-            sent_count = 0
-            for part in request.parts or ():
-                if sent_count < _RESENT_PARTS_MAX:
-                    self._resend(part)
-                sent_count += part.is_sent
-                is_ready = is_ready and part.is_done
-            if not is_ready:
+            if not (self._resend_parts(request.parts) if request.parts else self._may_retry(request)):
                 return
             self._step(request)
 
+    def _resend_parts(self, parts: list[Request]) -> bool:
+        """Resends parts in rounds, and returns whether all have ended. The first of them sets the pace and
+        the deadline, so that a request backs off only while it makes no progress.
+        """
+        while True:
+            first = None
+            for part in parts:
+                if part.is_sent:
+                    return False
+                if first is None and not part.is_done:
+                    first = part
+            if first is None:
+                return True
+            is_due, sent_count = self._may_retry(first), 0
+            if not (is_due or first.is_done):
+                return False
+            for part in parts:
+                if part.is_done:
+                    continue
+                if not is_due:
+                    self.replies.fail(part, b"".join(first.reply)[1:-2])
+                elif sent_count < _RESENT_PARTS_MAX:
+                    self._send(part, None)
+                    sent_count += part.is_sent
+
     def _resend(self, request: Request) -> None:
-        while not (request.is_done or request.is_sent):
-            # After the first time, only a request's own refusals count as retries.
-            if not ((request.retries and request.obstacle == BEHIND) or self._may_retry(request)):
-                return
+        while not (request.is_done or request.is_sent) and self._may_retry(request):
             if request.options is not None and request.options.before_resend is not None:
                 request.options.before_resend()
-            self._send(request)
+            self._send(request, None)
 
     def _may_retry(self, request: Request) -> bool:
         """Returns whether the next attempt is due. Otherwise schedules it, or ends the request."""

@@ -100,3 +100,15 @@ def test_a_read_of_many_open_slots_does_not_back_off_while_it_progresses():
         assert source.call("MIGRATE", target.host, "7000", key, "0", "1000") == b"OK"
     assert client.call("MGET", *keys) == keys
     assert client.call("DEL", *keys) == len(keys)
+
+
+def test_a_large_read_backs_off_and_times_out_as_one_while_the_cluster_is_down():
+    cluster = Routed(standalone_wait_ms="3000", cluster_require_full_coverage="yes")
+    (entry, _, victim), client = cluster.shards, cluster.plain()
+    keys = [cluster.key_on(entry, f"{number}:") for number in range(500)]
+    victim.crash()
+    cluster.until(lambda: not entry.core.is_ok, 30_000)
+    client.send("MGET", *keys)
+    cluster.run(3600)
+    assert client.replies[0].endswith(b"The cluster is down")
+    assert int(info_fields(entry.call("INFO", "stats"))["total_error_replies"]) < 1000
