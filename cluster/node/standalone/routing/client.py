@@ -145,8 +145,9 @@ class RoutedClient:
         """Keeps `timeout` from closing a client that waits for a shard. Also finds the end of a blocked
         client behind input that is not being read, which a key on another node would never learn of.
         """
-        if self._is_paused and self.session.waiting is self._dispatcher and self._link.is_closing():
-            self.peer_closed()
+        may_block = self._pipeline.count and self.session.waiting is self._dispatcher
+        if may_block and self._is_paused and self._link.is_closing():
+            self._pipeline.stop_blocking()
         if self._pipeline.count and not self._recheck_ms:
             self.session.last_interaction_ms = self._world.now_ms()
 

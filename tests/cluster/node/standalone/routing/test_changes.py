@@ -229,6 +229,30 @@ def test_a_stall_of_the_entry_node_drops_no_request_of_a_closed_client():
     assert cluster.plain().call("GET", key) == b"500"
 
 
+def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks(monkeypatch):
+    cluster = Routed(cluster_node_timeout="10000")
+    owner, key, client = cluster.shards[1], cluster.shard_keys()[1], cluster.plain()
+    assert client.call("RPUSH", key, "job") == 1
+    monkeypatch.setattr(client.link.peer, "is_closing", lambda: True)
+    owner.world.pause()
+    client.send("BLPOP", key, 0)
+    for _ in range(10):
+        client.send("RPUSH", key, "x" * 50_000)
+    cluster.run(2500)
+    owner.world.resume()
+    assert [client.reply() for _ in range(11)] == [[key.encode(), b"job"], *range(1, 11)]
+
+
+def test_the_pipeline_of_a_closed_client_continues_after_a_wait_that_ends_at_once():
+    cluster = Routed(cluster_node_timeout="10000")
+    (entry, owner, _), key, gone = cluster.shards, cluster.shard_keys()[1], cluster.plain()
+    owner.world.pause()
+    gone.send_all(("INCR", key), ("WAIT", 0, 0), ("INCR", key))
+    end_input(cluster, entry)
+    owner.world.resume()
+    assert [gone.reply() for _ in range(3)] == [1, 0, 2]
+
+
 def test_maxclients_counts_a_client_only_on_its_entry_node():
     cluster = Routed()
     config_set(cluster.hosts, "maxclients", "3")
