@@ -4,7 +4,7 @@ from starling.cluster.node.standalone.routing.node_stream cimport NodeStream, Re
 from starling.cluster.node.standalone.routing.request cimport Request
 from starling.protocol.resp.primitives cimport add_bytes, command_bytes, new_buffer
 
-cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES, _RESENT_PARTS_MAX
+cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
 cdef int _SEVERAL_SLOTS
 
 
@@ -36,7 +36,7 @@ cdef class Pipeline:
     @cython.locals(taken=Py_ssize_t, piece=bytes)
     cdef bint _take(self, Request request, bytearray out) except -1
     cdef _advance(self, Request request)
-    @cython.locals(part=Request, first=Request, is_due=cython.bint, sent_count=cython.longlong)
+    @cython.locals(part=Request, first=Request, is_due=cython.bint)
     cdef bint _resend_parts(self, list parts) except -1
     cdef _resend(self, Request request)
     @cython.locals(is_full=cython.bint)

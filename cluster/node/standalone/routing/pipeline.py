@@ -31,8 +31,6 @@ _BUFFERED_BYTES_MAX: Final = 1 << 18
 _REQUEST_BYTES: Final = 400
 """The memory of a request beyond its encoded size."""
 _IMMEDIATE_RETRIES: Final = 2
-_RESENT_PARTS_MAX: Final = 16
-"""How many parts of a request are resent together. A refusal returns all those behind it too."""
 _RETRY_MAX_MS: Final = 500
 _BRIEF_WAIT_MS: Final = 1000
 _LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
@@ -265,17 +263,16 @@ class Pipeline:
                     first = part
             if first is None:
                 return True
-            is_due, sent_count = self._may_retry(first), 0
+            is_due = self._may_retry(first)
             if not (is_due or first.is_done):
                 return False
             for part in parts:
                 if part.is_done:
                     continue
-                if not is_due:
-                    self.replies.fail(part, b"".join(first.reply)[1:-2])
-                elif sent_count < _RESENT_PARTS_MAX:
+                if is_due:
                     self._send(part, None)
-                    sent_count += part.is_sent
+                else:
+                    self.replies.fail(part, b"".join(first.reply)[1:-2])
 
     def _resend(self, request: Request) -> None:
         while not (request.is_done or request.is_sent) and self._may_retry(request):

@@ -111,4 +111,16 @@ def test_a_large_read_backs_off_and_times_out_as_one_while_the_cluster_is_down()
     client.send("MGET", *keys)
     cluster.run(3600)
     assert client.replies[0].endswith(b"The cluster is down")
-    assert int(info_fields(entry.call("INFO", "stats"))["total_error_replies"]) < 1000
+    assert int(info_fields(entry.call("INFO", "stats"))["total_error_replies"]) < 60 * len(keys)
+
+
+def test_a_dead_shard_does_not_hold_back_the_parts_for_others():
+    cluster = Routed(standalone_wait_ms="1000", cluster_require_full_coverage="no")
+    (entry, healthy, dead), client = cluster.shards, cluster.plain()
+    keys = {cluster.key_on(healthy, f"{number}:") for number in range(600)}
+    key = cluster.key_on(dead)
+    dead.crash()
+    cluster.until(entry.core.peers[dead.node_id].seems_down, 30_000)
+    reply = client.call("MSET", key, 1, *(arg for each in sorted(keys) for arg in (each, 1)))
+    assert reply.endswith(b"(it may have been applied on other slots)")
+    assert healthy.call("DBSIZE") == len(keys)
