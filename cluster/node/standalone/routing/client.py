@@ -146,8 +146,8 @@ class RoutedClient:
         client behind input that is not being read, which a key on another node would never learn of.
         """
         may_block = self._pipeline.count and self.session.waiting is self._dispatcher
-        if may_block and self._is_paused and self._link.is_closing():
-            self._pipeline.stop_blocking()
+        if may_block and self._is_paused and self._link.is_closing() and not self._pipeline.stop_blocking():
+            self._close()
         if self._pipeline.count and not self._recheck_ms:
             self.session.last_interaction_ms = self._world.now_ms()
 

@@ -215,7 +215,7 @@ class Pipeline:
         request = self._pending[0]
         if request.is_sent:
             self.streams[request.node_id].end()
-        return request.is_sent or request.is_done or request.procedure is not None  # WAIT pops nothing.
+        return request.is_sent or request.is_done
 
     def _take(self, request: Request, out: bytearray) -> bool:
         """Moves a reply to `out`, and returns whether that was all of it."""

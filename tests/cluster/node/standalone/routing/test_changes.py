@@ -243,14 +243,22 @@ def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks(
     assert [client.reply() for _ in range(11)] == [[key.encode(), b"job"], *range(1, 11)]
 
 
-def test_the_pipeline_of_a_closed_client_continues_after_a_wait_that_ends_at_once():
+@pytest.mark.parametrize("padding", [0, 10])
+def test_a_client_that_leaves_during_wait_runs_nothing_more(monkeypatch, padding):
     cluster = Routed(cluster_node_timeout="10000")
-    (entry, owner, _), key, gone = cluster.shards, cluster.shard_keys()[1], cluster.plain()
-    owner.world.pause()
-    gone.send_all(("INCR", key), ("WAIT", 0, 0), ("INCR", key))
-    end_input(cluster, entry)
-    owner.world.resume()
-    assert [gone.reply() for _ in range(3)] == [1, 0, 2]
+    entry, key, gone = cluster.shards[0], cluster.shard_keys()[1], cluster.plain()
+    gone.send_all(("SET", key, "first"), ("WAIT", 1, 3000), ("SET", key, "late"))
+    for _ in range(padding):
+        gone.send("PING", "x" * 50_000)
+    if padding:
+        cluster.run(50)
+        monkeypatch.setattr(gone.link.peer, "is_closing", lambda: True)
+    else:
+        end_input(cluster, entry)
+    cluster.run(1500 if padding else 50)
+    assert not entry.node.standalone._routed.connected
+    cluster.run(3500)
+    assert cluster.plain().call("GET", key) == b"first"
 
 
 def test_maxclients_counts_a_client_only_on_its_entry_node():
