@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import ssl
 import struct
@@ -26,6 +27,9 @@ pytestmark = pytest.mark.e2e
 DEBUG = ("--enable-debug-command", "yes", "--save", "")
 LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command([b"INCR", b"k"])) * 5
 """A pipeline that runs so long that the server pauses it several times to serve other clients."""
+SEES_UNREAD_END = hasattr(select, "POLLRDHUP")
+"""Without it, as with STARLING_TEST_PORTABLE=1, Linux reports a FIN only after the input before it."""
+NEEDS_UNREAD_END = pytest.mark.skipif(not SEES_UNREAD_END, reason="needs POLLRDHUP")
 
 
 def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:
@@ -83,7 +87,9 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
 
 
 @pytest.mark.parametrize(
-    "ending", ["close", "request", "reset", "kill", *["close_notify"] * connecting.USES_TLS]
+    "ending",
+    ["close", "reset", "kill", pytest.param("request", marks=NEEDS_UNREAD_END)]
+    + ["close_notify"] * connecting.USES_TLS,
 )
 def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
     node, client = ready(start, "--save", "")
@@ -104,14 +110,17 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         dial = partial(socket.create_connection, (owner.host, owner.standalone_port), 60)
         direct = partial(socket.create_connection, (owner.host, owner.port), 60)
         client = redis.Redis(owner.host, owner.port)
-        for ending in ("close", "request"):
-            push_after_a_worker_has_gone(owner.pid, dial, ending, client, admins, direct)
+        push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct)
+        if not SEES_UNREAD_END:
+            return  # In the other cases, a request or the tunnel's ping can precede the end.
+        push_after_a_worker_has_gone(owner.pid, dial, "request", client, admins, direct)
         # The node that the worker came through dies, which closes the whole tunnel.
         relay = next(each for each in cluster.nodes if each is not owner)
         dial = partial(socket.create_connection, (relay.host, relay.standalone_port), 60)
         push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct, relay)
 
 
+@NEEDS_UNREAD_END
 def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipeline() -> None:
     with Cluster(one_address=True, replicas=0, cluster_settle_ms=100) as cluster:
         owner, pop = cluster.primary_of("jobs"), b"BLPOP jobs 0\r\n"
