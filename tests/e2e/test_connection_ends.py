@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import select
 import socket
 import ssl
 import struct
@@ -19,6 +18,7 @@ import redis
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Cluster
 from tests.support import connecting
+from tests.support.platforms import HAS_POLLRDHUP, needs_pollrdhup
 from tests.support.process import Start, ready
 from tests.support.waiting import until
 
@@ -27,9 +27,6 @@ pytestmark = pytest.mark.e2e
 DEBUG = ("--enable-debug-command", "yes", "--save", "")
 LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command([b"INCR", b"k"])) * 5
 """A pipeline that runs so long that the server pauses it several times to serve other clients."""
-SEES_UNREAD_END = hasattr(select, "POLLRDHUP")
-"""Without it, as with STARLING_TEST_PORTABLE=1, Linux reports a FIN only after the input before it."""
-NEEDS_UNREAD_END = pytest.mark.skipif(not SEES_UNREAD_END, reason="needs POLLRDHUP")
 
 
 def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:
@@ -88,7 +85,7 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
 
 @pytest.mark.parametrize(
     "ending",
-    ["close", "reset", "kill", pytest.param("request", marks=NEEDS_UNREAD_END)]
+    ["close", "reset", "kill", pytest.param("request", marks=needs_pollrdhup)]
     + ["close_notify"] * connecting.USES_TLS,
 )
 def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
@@ -111,7 +108,7 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         direct = partial(socket.create_connection, (owner.host, owner.port), 60)
         client = redis.Redis(owner.host, owner.port)
         push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct)
-        if not SEES_UNREAD_END:
+        if not HAS_POLLRDHUP:
             return  # In the other cases, a request or the tunnel's ping can precede the end.
         push_after_a_worker_has_gone(owner.pid, dial, "request", client, admins, direct)
         # The node that the worker came through dies, which closes the whole tunnel.
@@ -120,7 +117,7 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct, relay)
 
 
-@NEEDS_UNREAD_END
+@needs_pollrdhup
 def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipeline() -> None:
     with Cluster(one_address=True, replicas=0, cluster_settle_ms=100) as cluster:
         owner, pop = cluster.primary_of("jobs"), b"BLPOP jobs 0\r\n"

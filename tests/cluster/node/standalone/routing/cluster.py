@@ -36,6 +36,10 @@ class Routed(Managed):
         return [self.key_on(host) for host in self.shards]
 
 
+def replica_of(cluster, primary):
+    return next(host for host in cluster.hosts if host.core.me.primary_id == primary.node_id)
+
+
 def ask(client, *lines):
     """Sends a pipeline, and takes its replies."""
     replies = client.pipeline(*(line.split() for line in lines))

@@ -8,15 +8,11 @@ from starling.cluster.node.standalone.routing.node_stream import LOST
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from tests.cluster.node.simulated import config_set, restart
-from tests.cluster.node.standalone.routing.cluster import Routed, ask, scan
+from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of, scan
 
 pytestmark = pytest.mark.slow
 
 SEEDS = range(1, 1 + int(os.environ.get("STARLING_ROUTING_RUNS", "1")))
-
-
-def replica_of(cluster, primary):
-    return next(host for host in cluster.hosts if host.core.me.primary_id == primary.node_id)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

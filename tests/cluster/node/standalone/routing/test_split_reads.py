@@ -5,7 +5,7 @@ import pytest
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from tests.cluster.node.simulated import config_set, info_fields
-from tests.cluster.node.standalone.routing.cluster import Routed, ask
+from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of
 
 pytestmark = pytest.mark.slow
 
@@ -60,7 +60,7 @@ def test_a_refused_read_stays_between_the_writes_around_it():
 def test_expired_keys_of_several_slots_are_not_one_transaction():
     cluster = Routed(6, replicas=1, enable_debug_command="yes")
     (client, keys), primary = filled(cluster), cluster.shards[0]
-    replica = next(host for host in cluster.hosts if host.core.me.primary_id == primary.node_id)
+    replica = replica_of(cluster, primary)
     assert primary.call("DEBUG", "SET-ACTIVE-EXPIRE", "0") == b"OK"
     assert ask(client, *(f"PEXPIRE {key.decode()} 50" for key in keys)) == [1] * 9
     cluster.run(100)
