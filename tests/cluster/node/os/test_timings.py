@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import os
+import signal
 import tempfile
 from contextlib import closing
 from pathlib import Path
@@ -13,15 +15,19 @@ import redis
 
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.server.event_loop import LoopStatistics
+from tests.cluster.node.loops import run_until
 from tests.support.process import Start, ready
 
 
 def test_a_fork_and_the_removal_of_its_partial_file_are_timed(tmp_path: Path) -> None:
     events: list[str] = []
+    done: list[str] = []
     with closing(OsWorld()) as world:
         world.report_timings(LoopStatistics(), lambda event, _spent_ns: events.append(event))
-        child = world.fork_save(str(tmp_path / "dump.rdb"), lambda: itertools.repeat(b""), lambda _: None)
-        child.kill()
+        child = world.fork_save(str(tmp_path / "dump.rdb"), lambda: itertools.repeat(b""), done.append)
+        # child.kill() would remove the file a second time if the child is slow to die.
+        os.kill(child.pid, signal.SIGKILL)
+        run_until(world, lambda: bool(done))
     assert events == ["fork", "rdb-unlink-temp-file"]
 
 
