@@ -8,9 +8,10 @@ from starling.cluster.node.standalone.routing.request cimport Request, compound
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.session cimport Session
+from starling.cluster.session.unread_input cimport UnreadInput
 from starling.protocol.resp.reader cimport RequestReader
 
-cdef Py_ssize_t _UNREAD_BYTES_PAUSE, _READ_OVERHEAD_BYTES, _MEASURED_BYTES_MIN, _PARSED_BYTES_MAX
+cdef Py_ssize_t _UNREAD_BYTES_PAUSE, _MEASURED_BYTES_MIN, _PARSED_BYTES_MAX
 cdef Py_ssize_t _STEPS_MAX, _WINDOWS_BYTES
 cdef object _UNSENT_BYTES_PAUSE
 
@@ -29,11 +30,12 @@ cdef class RoutedClient:
     cdef Server _server
     cdef ClientConnection _connection
     cdef RequestReader _reader
+    cdef UnreadInput _unread
     cdef Pipeline _pipeline
-    cdef object _world, _link, _unsent_bytes, _dispatcher, _disconnect, _unread, _timer
+    cdef object _world, _link, _unsent_bytes, _dispatcher, _disconnect, _timer
     cdef list _next
     cdef bytearray _pushes
-    cdef long long _unread_bytes, _unread_start, _next_bytes, _timer_ms, _recheck_ms, _check_ms, _idle_checks
+    cdef long long _next_bytes, _timer_ms, _recheck_ms, _check_ms, _idle_checks
     cdef long long _checked_bytes
     cdef bint _is_gone
     cdef bint _is_idle, _is_open, _is_paused, _is_buffering, _has_ended, _is_plain, _awaits_engine, _has_used_engine
@@ -51,8 +53,6 @@ cdef class RoutedClient:
     cdef list _next_request(self)
     @cython.locals(argv=list)
     cdef list _parse(self)
-    @cython.locals(data=bytes, start=Py_ssize_t)
-    cdef bytes _take_input(self)
     @cython.locals(entry=CommandEntry, user=User, slot=cython.int, request=Request)
     cdef bint _route(self, list argv) except -1
     cdef _served(self, object reply)

@@ -6,7 +6,6 @@ cannot overtake SET. It then passes through the engine, which checks it and offe
 
 from __future__ import annotations
 
-from collections import deque
 from functools import partial
 from typing import Final
 
@@ -21,6 +20,7 @@ from starling.cluster.node.standalone.routing.splitting import is_splittable, ru
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.world import Link, Timer
 from starling.cluster.session.session import Kind
+from starling.cluster.session.unread_input import PARSED_BYTES_MAX, UnreadInput
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.reader import ProtocolError, QueryBufferExceeded, RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, ErrorReply, Reply
@@ -30,10 +30,9 @@ _UNREAD_BYTES_PAUSE: Final = 1 << 18
 _UNSENT_BYTES_PAUSE: Final = 1 << 16
 _WINDOWS_BYTES: Final = 1 << 19
 """What flow control allows per stream and per direction. It does not count toward the query buffer limit."""
-_READ_OVERHEAD_BYTES: Final = 64
 _MEASURED_BYTES_MIN: Final = 1 << 14
-_PARSED_BYTES_MAX: Final = 1 << 14
-"""How much input is parsed ahead. Parsed requests take several times their size."""
+_PARSED_BYTES_MAX = PARSED_BYTES_MAX
+"""A C constant in the compiled build."""
 _STEPS_MAX: Final = 256
 """How many requests a client gets before the others have their turn."""
 _RECHECK_MAX_MS: Final = 250
@@ -76,8 +75,8 @@ class RoutedClient:
         self._world = shared.tunnels.world
         self._connection = ClientConnection(shared.clients, ClientOrigin(by_tls=by_tls, is_standalone=True))
         self._reader = RequestReader(shared.clients.limits)
-        self._unread: deque[bytes] = deque()
-        self._unread_bytes = self._unread_start = self._next_bytes = 0
+        self._unread = UnreadInput()
+        self._next_bytes = 0
         self._next: list[bytes] | None = None
         """A parsed request that waits for the earlier ones."""
         self._pushes = bytearray()
@@ -118,8 +117,7 @@ class RoutedClient:
             self._reader.authenticated = self.session.authenticated
             self._reader.feed(data)
         else:
-            self._unread.append(data)
-            self._unread_bytes += len(data) + _READ_OVERHEAD_BYTES
+            self._unread.add(data)
         self._is_idle = False
         self._server.clock.refresh()
         self.session.last_interaction_ms = self._connection.last_read_ms = self._server.clock.monotonic_ms()
@@ -155,7 +153,7 @@ class RoutedClient:
         parsed_bytes = self._next_bytes + self.session.queued_bytes
         if not self._is_idle:
             parsed_bytes += self._reader.pending_bytes
-        return self._unread_bytes + parsed_bytes + self._pipeline.memory_bytes() + len(self._pushes)
+        return self._unread.size_bytes + parsed_bytes + self._pipeline.memory_bytes() + len(self._pushes)
 
     # Called by the engine
 
@@ -281,8 +279,8 @@ class RoutedClient:
     def _parse(self) -> list[bytes] | None:
         self._reader.authenticated = self.session.authenticated
         try:
-            while (argv := self._reader.next()) is None and self._unread_bytes:
-                self._reader.feed(self._take_input())
+            while (argv := self._reader.next()) is None and self._unread.size_bytes:
+                self._reader.feed(self._unread.take())
             self._is_idle = argv is None and not self._reader.pending_bytes
             return argv
         except QueryBufferExceeded:
@@ -292,16 +290,6 @@ class RoutedClient:
                 self._connection.deliver(ErrorReply(b"ERR " + str(error).encode("latin-1")))
                 self._close()
         return None
-
-    def _take_input(self) -> bytes:
-        data, start = self._unread[0], self._unread_start
-        if len(data) - start > _PARSED_BYTES_MAX:
-            self._unread_start += _PARSED_BYTES_MAX
-            return data[start : self._unread_start]
-        self._unread.popleft()
-        self._unread_bytes -= len(data) + _READ_OVERHEAD_BYTES
-        self._unread_start = 0
-        return data[start:] if start else data
 
     def _route(self, argv: list[bytes]) -> bool:
         """Adds an ordinary, valid and permitted request to the pipeline. Returns False for any other."""
@@ -340,7 +328,7 @@ class RoutedClient:
 
     def _limit_memory(self, is_backed_up: bool) -> None:
         # Many clients send a whole pipeline before they read. Pausing one of those would deadlock it.
-        must_pause = self._unread_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
+        must_pause = self._unread.size_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
         if must_pause != self._is_paused and not self._has_ended:
             self._is_paused = must_pause
             if must_pause:
@@ -376,8 +364,7 @@ class RoutedClient:
             self._is_open = False
             self._pipeline.close()
             self._shared.buffering.pop(self, None)
-            self._unread.clear()
-            self._reader, self._next = RequestReader(), None
+            self._unread, self._reader, self._next = UnreadInput(), RequestReader(), None
             if self._is_gone:
                 self._world.call_at(self._world.now_ms(), partial(self.closed, ""))
 
