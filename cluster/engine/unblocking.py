@@ -67,7 +67,7 @@ class Unblocker:
         if session.close_after_reply:
             return  # It would pop an element that nobody receives.
         if self._server.host.is_closing(session):
-            session.close()  # Behind a long pipeline, its end would never be read.
+            session.close()
             return
         refusal = self._check_again(waiter)
         if refusal is LATER:

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable
 
+from starling.cluster.session.unread_input import UnreadInput
+
 ALLOWANCE_BYTES_MIN = 32 << 20
 """The default output limit of one subscriber."""
 ALLOWANCE_SHARE = 4
@@ -37,6 +39,8 @@ class Buffers:
         """By client ID. Only clients with unread output are listed, so that idle ones cost no time."""
         self.messages: Counter[tuple[int, int]] = Counter()
         """How many subscribers have yet to read each large message, by its id() and size."""
+        self.unread_input: dict[int, UnreadInput] = {}
+        """The long pipelines behind blocking commands, by client ID."""
 
     def output_bytes(self) -> int:
         """Returns the memory of the output that clients have not read."""

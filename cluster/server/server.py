@@ -537,6 +537,8 @@ class Server:
         replication, buffers = self.replication, self.buffers
         clients = buffers.output_bytes() + self.tracking.size_bytes()
         queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
+        for unread in buffers.unread_input.values():
+            queued += unread.size_bytes
         queued += min(clients, allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + buffers.routed_bytes()
         stream = replication.surplus_bytes() + replication.sync_buffer_bytes

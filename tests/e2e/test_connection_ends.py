@@ -117,29 +117,33 @@ def test_nor_does_one_on_any_standalone_port(shape) -> None:
         push_after_a_worker_has_gone(owner.pid, dial, "close", client, admins, direct, relay)
 
 
-@needs_pollrdhup
-def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipeline() -> None:
-    with Cluster(one_address=True, replicas=0, cluster_settle_ms=100) as cluster:
-        owner, pop = cluster.primary_of("jobs"), b"BLPOP jobs 0\r\n"
+@pytest.mark.parametrize("shape", [{"unsharded": True}, {"one_address": True, "replicas": 0}], ids=str)
+def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipeline(shape) -> None:
+    with Cluster(node_timeout_ms=60_000, cluster_settle_ms=100, **shape) as cluster:
+        owner = cluster.primary_of("jobs")
         other = next(each for each in cluster.nodes if each is not owner)
         client = redis.Redis(owner.host, owner.port)
-        ways = (owner, owner.port, 20), (owner, owner.standalone_port, 18), (other, other.standalone_port, 18)
-        for node, port, pause_bits in ways:
-            with socket.create_connection((node.host, port), 20) as worker:
-                admin = redis.Redis(node.host, node.port)
-                worker.sendall(pop)
+        for port in (owner.port, owner.standalone_port, other.standalone_port):
+            with socket.create_connection((owner.host, port), 60) as worker:
+                worker.sendall(b"BLPOP jobs 0\r\n")
                 until("the worker to block", lambda: client.info()["blocked_clients"])
-                worker.sendall(pop * ((1 << pause_bits) // len(pop) + 1))
-                until(
-                    "the pause", lambda at=admin: any("r" not in each["events"] for each in at.client_list())
-                )
-                worker.shutdown(socket.SHUT_WR)
-                if node is other:
-                    until("the end to arrive", lambda: not client.info()["blocked_clients"])
-                client.rpush("jobs", "job")
-                with suppress(ConnectionResetError):
-                    assert worker.recv(100) == b""
+                worker.sendall(b"LPOP jobs\r\n" * 2_000_000)  # This is more than the kernel buffers.
+            until("the end to arrive", lambda: not client.info()["blocked_clients"])
+            client.rpush("jobs", "job")
             assert client.lpop("jobs") == b"job"
+
+
+def test_the_input_of_a_blocked_client_evicts_nothing(start: Start) -> None:
+    _, client = ready(start, "--save", "", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru")
+    client.set("kept", 1)
+    with connecting.dial(client.get_connection_kwargs()["port"]) as worker:
+        worker.sendall(b"BLPOP jobs 0\r\n")
+        for _ in range(100):
+            worker.sendall(b"PING\r\n" * 170_000)
+        until("the input", lambda: client.info()["mem_not_counted_for_evict"] > 100_000_000)
+        assert client.incr("kept") == 2
+    until("its release", lambda: client.info()["mem_not_counted_for_evict"] < 1_000_000)
+    assert client.incr("kept") == 3
 
 
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:

@@ -11,6 +11,7 @@ from starling.cluster.server.context cimport Context
 from starling.cluster.server.server cimport Server
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.session cimport Session
+from starling.cluster.session.unread_input cimport UnreadInput
 from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.builder cimport ReplyBuilder
 from starling.protocol.resp.large_bulks cimport References, is_large
@@ -29,6 +30,7 @@ cdef class ClientConnection:
     cdef Clock _clock
     cdef Engine _engine
     cdef RequestReader _reader
+    cdef UnreadInput _unread
     cdef public object _link
     cdef Clients _clients
     cdef Traffic _traffic
@@ -52,6 +54,8 @@ cdef class ClientConnection:
     cdef _update_limits(self)
     cpdef close(self)
     cpdef received(self, bytes data)
+    cdef _parse_unread(self)
+    cdef _drop_unread(self)
     @cython.locals(began_ns=cython.longlong, context=Context, out=bytearray)
     cpdef _process(self)
     @cython.locals(reply_bytes_max=cython.longlong, is_limited=cython.bint, start=Py_ssize_t, size=Py_ssize_t)

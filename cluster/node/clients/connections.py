@@ -34,6 +34,7 @@ from starling.cluster.server.client_info import describe
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind
+from starling.cluster.session.unread_input import UnreadInput
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.large_bulks import References, is_large
@@ -50,7 +51,7 @@ HELD_BYTES_PAUSE = 8 << 20
 requests are paused while this many bytes of its replies are held.
 """
 UNSERVED_BYTES_PAUSE = 1 << 20
-"""Reading from a blocked client stops once it has sent this many further bytes."""
+"""How much input is parsed behind a request that waits."""
 SLICE_NS = 2_000_000
 """How long one client's pipelined requests may run before other clients are served. The current request
 always finishes first.
@@ -105,6 +106,7 @@ class ClientConnection:
         "_slice_ends_ns",
         "_slot_stats",
         "_traffic",
+        "_unread",
         "_unsent_before_bytes",
         "_waiting",
         "_was_connected",
@@ -136,6 +138,8 @@ class ClientConnection:
         self._waiting = False
         self._resumed = False
         self._bytes_unread = 0
+        self._unread: UnreadInput | None = None
+        """The rest of a long pipeline that has arrived behind a blocking command."""
         self._output_limit = OutputLimit()
         self._replied_bytes = 0
         """The size of the last batch of replies. The next one is likely to be as large."""
@@ -219,7 +223,12 @@ class ClientConnection:
         self._traffic.reads += 1
         self._traffic.bytes_read += len(data)
         try:
-            self._reader.feed(data)
+            if self._unread is None:
+                self._reader.feed(data)
+            else:
+                self._unread.add(data)
+                if self.buffers()[0] > self._reader.limits.query_buffer_bytes:
+                    raise QueryBufferExceeded
         except QueryBufferExceeded as error:
             self._refuse_protocol(error, bytearray())
             self._link.close()
@@ -229,11 +238,35 @@ class ClientConnection:
         if self._waiting:
             self._bytes_unread += len(data)
             if self._bytes_unread > UNSERVED_BYTES_PAUSE or self._is_limited:
-                self._link.pause_reading()
+                self._stop_parsing(self._link)
         elif not self._clients.memory.limit_bytes or self._clients.memory.update_usage(self):
             self._process()
         if self._clients.memory.limit_bytes and self._link is not None:
             self._clients.memory.update_usage(self)
+
+    def _stop_parsing(self, link: Link) -> None:
+        """Pauses a client whose request waits, unless that is a blocking command. A disconnect arrives only
+        after all earlier input, so a paused BLPOP could pop an element for a client that has gone.
+        """
+        server, argv = self._clients.server, self.session.context.argv
+        spec = server.runner.lookup(argv) if argv and not self._is_limited else None
+        if spec is None or "blocking" not in spec.flags:
+            link.pause_reading()
+        elif self._unread is None:
+            self._unread = server.buffers.unread_input[self.session.id] = UnreadInput()
+
+    def _parse_unread(self) -> None:
+        """Continues with the next part of `_unread` once other clients have been served."""
+        if self._unread is not None and self._unread.size_bytes:
+            self._reader.feed(self._unread.take())
+            self._yield()
+        else:
+            self._drop_unread()
+
+    def _drop_unread(self) -> None:
+        if self._unread is not None:
+            self._unread = None
+            del self._clients.server.buffers.unread_input[self.session.id]
 
     def peer_closed(self) -> None:
         """Closes the connection after the client has shut down its sending side.
@@ -256,6 +289,7 @@ class ClientConnection:
         self._link_write = self._link_unsent_bytes = _no_link
         self._clients.connections.pop(self.session.id, None)
         self._clients.server.buffers.slow_clients.pop(self.session.id, None)
+        self._drop_unread()
         if self._shared is not None:
             self._shared.clear()
         self._acks.forget(self)
@@ -432,7 +466,8 @@ class ClientConnection:
 
     def buffers(self) -> tuple[int, int]:
         """Returns the sizes of the unprocessed input and the unsent output."""
-        return max(self._reader.pending_bytes, self._bytes_unread), self.output_bytes()
+        unread_bytes = 0 if self._unread is None else self._unread.size_bytes
+        return max(self._reader.pending_bytes + unread_bytes, self._bytes_unread), self.output_bytes()
 
     def check_output(self, unwritten_bytes: int = 0, counted_bytes_min: int = 0) -> bool:
         """Enforces client-output-buffer-limit and maxmemory-clients, and returns whether the client is still
@@ -565,6 +600,7 @@ class ClientConnection:
             if engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
+        self._parse_unread()
 
     def _check_limited(self, out: bytearray) -> bool:
         """Like _check_reply(), after a request of a client that may still be unauthenticated."""
@@ -622,7 +658,9 @@ class ClientConnection:
             if self._engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
-        if self._held.size_bytes >= HELD_BYTES_PAUSE and self._link is not None:
+        if self._held.size_bytes < HELD_BYTES_PAUSE:
+            self._parse_unread()
+        elif self._link is not None:
             self._link.pause_reading()
 
     def _wait(self) -> None:
@@ -734,7 +772,7 @@ class ClientConnection:
             self._update_limits()
         if self._out is not None:
             self._resumed = True
-        elif not self._reader.has_more and not self.session.close_after_reply:
+        elif not self._reader.has_more and self._unread is None and not self.session.close_after_reply:
             context: Context = self.session.context
             context.argv = []
         else:

@@ -140,12 +140,7 @@ class RoutedClient:
             self.session.origin = self.session.origin._replace(router=None)  # This breaks a reference cycle.
 
     def tick(self) -> None:
-        """Keeps `timeout` from closing a client that waits for a shard. Also finds the end of a blocked
-        client behind input that is not being read, which a key on another node would never learn of.
-        """
-        may_block = self._pipeline.count and self.session.waiting is self._dispatcher
-        if may_block and self._is_paused and self._link.is_closing() and not self._pipeline.stop_blocking():
-            self._close()
+        """Keeps `timeout` from closing a client that waits for a shard."""
         if self._pipeline.count and not self._recheck_ms:
             self.session.last_interaction_ms = self._world.now_ms()
 
@@ -329,6 +324,8 @@ class RoutedClient:
     def _limit_memory(self, is_backed_up: bool) -> None:
         # Many clients send a whole pipeline before they read. Pausing one of those would deadlock it.
         must_pause = self._unread.size_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
+        if self.session.waiting is self._dispatcher:
+            must_pause = False  # A blocked client's disconnect can arrive only after all of its input.
         if must_pause != self._is_paused and not self._has_ended:
             self._is_paused = must_pause
             if must_pause:

@@ -225,33 +225,29 @@ def test_a_stall_of_the_entry_node_drops_no_request_of_a_closed_client():
     assert cluster.plain().call("GET", key) == b"500"
 
 
-def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks(monkeypatch):
+def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks():
     cluster = Routed(cluster_node_timeout="10000")
     owner, key, client = cluster.shards[1], cluster.shard_keys()[1], cluster.plain()
     assert client.call("RPUSH", key, "job") == 1
-    monkeypatch.setattr(client.link.peer, "is_closing", lambda: True)
     owner.world.pause()
     client.send("BLPOP", key, 0)
     for _ in range(10):
         client.send("RPUSH", key, "x" * 50_000)
-    cluster.run(2500)
+    end_input(cluster, cluster.shards[0])
+    cluster.run(500)
     owner.world.resume()
     assert [client.reply() for _ in range(11)] == [[key.encode(), b"job"], *range(1, 11)]
 
 
 @pytest.mark.parametrize("padding", [0, 10])
-def test_a_client_that_leaves_during_wait_runs_nothing_more(monkeypatch, padding):
+def test_a_client_that_leaves_during_wait_runs_nothing_more(padding):
     cluster = Routed(cluster_node_timeout="10000")
     entry, key, gone = cluster.shards[0], cluster.shard_keys()[1], cluster.plain()
     gone.send_all(("SET", key, "first"), ("WAIT", 1, 3000), ("SET", key, "late"))
     for _ in range(padding):
         gone.send("PING", "x" * 50_000)
-    if padding:
-        cluster.run(50)
-        monkeypatch.setattr(gone.link.peer, "is_closing", lambda: True)
-    else:
-        end_input(cluster, entry)
-    cluster.run(1500 if padding else 50)
+    end_input(cluster, entry)
+    cluster.run(50)
     assert not entry.node.standalone._routed.connected
     cluster.run(3500)
     assert cluster.plain().call("GET", key) == b"first"
