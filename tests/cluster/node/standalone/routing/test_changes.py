@@ -125,6 +125,19 @@ def test_requests_follow_a_key_by_key_move():
         assert client.call("MGET", old, f"{{{old}}}absent").endswith((b"move", b"rehashing of slot"))
 
 
+def test_a_flush_that_times_out_during_a_key_by_key_move_deletes_nothing():
+    cluster = Routed(standalone_wait_ms="200")
+    (_, source, target), keys, client = cluster.shards, cluster.shard_keys(), cluster.plain()
+    slot = str(key_slot(keys[1].encode()))
+    assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
+    ask(client, *(f"SET {key} v" for key in keys))
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
+    assert client.call("FLUSHALL").endswith(b"run `starling fix`")
+    assert client.call("EXISTS", *keys) == 3
+    assert target.call("CLUSTER", "SETSLOT", slot, "STABLE") == b"OK"
+    assert ask(client, "FLUSHALL", "DBSIZE") == [b"OK", 0]
+
+
 def test_requests_for_a_dead_shard_time_out_together_and_change_nothing():
     cluster = Routed(standalone_wait_ms="2500", cluster_require_full_coverage="no", timeout="1")
     entry, (own, dead, _) = cluster.shards[0], cluster.shard_keys()
