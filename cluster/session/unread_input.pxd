@@ -1,14 +1,13 @@
 cimport cython
 
-cdef Py_ssize_t _READ_OVERHEAD_BYTES
+cdef Py_ssize_t _BLOCK_OVERHEAD_BYTES
 
 
 @cython.final
 cdef class UnreadInput:
     cdef readonly Py_ssize_t size_bytes
-    cdef object _reads
-    cdef Py_ssize_t _start
+    cdef object _blocks
 
+    @cython.locals(count=Py_ssize_t, start=Py_ssize_t)
     cpdef add(self, bytes data)
-    @cython.locals(data=bytes, start=Py_ssize_t)
     cpdef bytes take(self)

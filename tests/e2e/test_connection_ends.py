@@ -134,13 +134,13 @@ def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipelin
 
 
 def test_the_input_of_a_blocked_client_evicts_nothing(start: Start) -> None:
-    _, client = ready(start, "--save", "", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru")
+    _, client = ready(start, "--save", "", "--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
     client.set("kept", 1)
     with connecting.dial(client.get_connection_kwargs()["port"]) as worker:
         worker.sendall(b"BLPOP jobs 0\r\n")
-        for _ in range(100):
+        for _ in range(300):
             worker.sendall(b"PING\r\n" * 170_000)
-        until("the input", lambda: client.info()["mem_not_counted_for_evict"] > 100_000_000)
+        until("the input", lambda: client.info()["mem_not_counted_for_evict"] > 300_000_000)
         assert client.incr("kept") == 2
     until("its release", lambda: client.info()["mem_not_counted_for_evict"] < 1_000_000)
     assert client.incr("kept") == 3

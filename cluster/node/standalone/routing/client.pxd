@@ -30,7 +30,7 @@ cdef class RoutedClient:
     cdef Server _server
     cdef ClientConnection _connection
     cdef RequestReader _reader
-    cdef UnreadInput _unread
+    cdef readonly UnreadInput unread
     cdef Pipeline _pipeline
     cdef object _world, _link, _unsent_bytes, _dispatcher, _disconnect, _timer
     cdef list _next

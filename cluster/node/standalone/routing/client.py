@@ -57,10 +57,11 @@ class RoutedClients:
 
     def memory_bytes(self) -> int:
         """Returns the size of the requests and replies in transit, which must not evict this node's keys."""
-        total = self.tunnels.unsent_bytes()
+        total, exact = self.tunnels.unsent_bytes(), 0
         for client in self.buffering:
             total += client.memory_bytes()
-        return total + total // 8
+            exact += client.unread.size_bytes
+        return total + (total - exact) // 8
 
 
 class RoutedClient:
@@ -75,7 +76,7 @@ class RoutedClient:
         self._world = shared.tunnels.world
         self._connection = ClientConnection(shared.clients, ClientOrigin(by_tls=by_tls, is_standalone=True))
         self._reader = RequestReader(shared.clients.limits)
-        self._unread = UnreadInput()
+        self.unread = UnreadInput()
         self._next_bytes = 0
         self._next: list[bytes] | None = None
         """A parsed request that waits for the earlier ones."""
@@ -117,7 +118,7 @@ class RoutedClient:
             self._reader.authenticated = self.session.authenticated
             self._reader.feed(data)
         else:
-            self._unread.add(data)
+            self.unread.add(data)
         self._is_idle = False
         self._server.clock.refresh()
         self.session.last_interaction_ms = self._connection.last_read_ms = self._server.clock.monotonic_ms()
@@ -148,7 +149,7 @@ class RoutedClient:
         parsed_bytes = self._next_bytes + self.session.queued_bytes
         if not self._is_idle:
             parsed_bytes += self._reader.pending_bytes
-        return self._unread.size_bytes + parsed_bytes + self._pipeline.memory_bytes() + len(self._pushes)
+        return self.unread.size_bytes + parsed_bytes + self._pipeline.memory_bytes() + len(self._pushes)
 
     # Called by the engine
 
@@ -274,8 +275,8 @@ class RoutedClient:
     def _parse(self) -> list[bytes] | None:
         self._reader.authenticated = self.session.authenticated
         try:
-            while (argv := self._reader.next()) is None and self._unread.size_bytes:
-                self._reader.feed(self._unread.take())
+            while (argv := self._reader.next()) is None and self.unread.size_bytes:
+                self._reader.feed(self.unread.take())
             self._is_idle = argv is None and not self._reader.pending_bytes
             return argv
         except QueryBufferExceeded:
@@ -323,7 +324,7 @@ class RoutedClient:
 
     def _limit_memory(self, is_backed_up: bool) -> None:
         # Many clients send a whole pipeline before they read. Pausing one of those would deadlock it.
-        must_pause = self._unread.size_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
+        must_pause = self.unread.size_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
         if self.session.waiting is self._dispatcher:
             must_pause = False  # A blocked client's disconnect can arrive only after all of its input.
         if must_pause != self._is_paused and not self._has_ended:
@@ -361,7 +362,7 @@ class RoutedClient:
             self._is_open = False
             self._pipeline.close()
             self._shared.buffering.pop(self, None)
-            self._unread, self._reader, self._next = UnreadInput(), RequestReader(), None
+            self.unread, self._reader, self._next = UnreadInput(), RequestReader(), None
             if self._is_gone:
                 self._world.call_at(self._world.now_ms(), partial(self.closed, ""))
 
