@@ -36,7 +36,7 @@ cdef class RoutedClient:
     cdef list _next
     cdef bytearray _pushes
     cdef long long _next_bytes, _timer_ms, _recheck_ms, _check_ms, _idle_checks
-    cdef long long _checked_bytes
+    cdef long long _checked_bytes, _blocked_from_ms
     cdef bint _is_gone
     cdef bint _is_idle, _is_open, _is_paused, _is_buffering, _has_ended, _is_plain, _awaits_engine, _has_used_engine
 

@@ -36,6 +36,10 @@ _PARSED_BYTES_MAX = PARSED_BYTES_MAX
 _STEPS_MAX: Final = 256
 """How many requests a client gets before the others have their turn."""
 _RECHECK_MAX_MS: Final = 250
+_BLOCKED_AFTER_MS: Final = 100
+"""A command such as BLPOP counts as blocked after this time. One that is answered sooner keeps the
+backpressure, or a long pipeline of them would exceed the query buffer limit.
+"""
 _ENDED_CHECK_MS: Final = 100
 _ENDED_CHECKS_MAX: Final = 10
 """A client that has shut down its sending side has probably given up. It is closed after this many checks
@@ -84,6 +88,7 @@ class RoutedClient:
         """The messages that wait for the end of a long reply."""
         self._timer: Timer | None = None
         self._timer_ms = self._recheck_ms = self._check_ms = self._idle_checks = self._checked_bytes = 0
+        self._blocked_from_ms = 0
         self._is_open = self._is_paused = self._is_buffering = self._has_ended = False
         self._is_gone = False
         """Whether the socket has failed. As on one server, the requests that were read still run."""
@@ -317,6 +322,8 @@ class RoutedClient:
         self._is_plain = session.queue is None and session.kind is Kind.NORMAL and not is_silent
         session.context.argv = []
         self._dispatcher.after_request()
+        if session.waiting is self._dispatcher:
+            self._blocked_from_ms = self._world.now_ms() + _BLOCKED_AFTER_MS
         if session.close_after_reply:
             self._close()
 
@@ -325,8 +332,11 @@ class RoutedClient:
     def _limit_memory(self, is_backed_up: bool) -> None:
         # Many clients send a whole pipeline before they read. Pausing one of those would deadlock it.
         must_pause = self.unread.size_bytes > _UNREAD_BYTES_PAUSE and not is_backed_up
-        if self.session.waiting is self._dispatcher:
-            must_pause = False  # A blocked client's disconnect can arrive only after all of its input.
+        if must_pause and self.session.waiting is self._dispatcher:
+            # A blocked client is read on, because its disconnect can arrive only after all of its input.
+            must_pause = self._world.now_ms() < self._blocked_from_ms
+            if must_pause:
+                self._wake_at(self._blocked_from_ms)
         if must_pause != self._is_paused and not self._has_ended:
             self._is_paused = must_pause
             if must_pause:

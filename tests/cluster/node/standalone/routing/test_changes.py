@@ -246,10 +246,19 @@ def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks(
     client.send("BLPOP", key, 0)
     for _ in range(10):
         client.send("RPUSH", key, "x" * 50_000)
+    cluster.run(200)
     end_input(cluster, cluster.shards[0])
     cluster.run(500)
     owner.world.resume()
     assert [client.reply() for _ in range(11)] == [[key.encode(), b"job"], *range(1, 11)]
+
+
+@pytest.mark.parametrize("command", [("BLPOP", "jobs", 0), ("WAIT", 0, 0)])
+def test_blocking_commands_that_are_answered_at_once_keep_the_backpressure(command):
+    client = Routed(client_query_buffer_limit="1mb").plain()
+    for _ in range(100):
+        client.send_all(("RPUSH", "jobs", "x" * 50_000), command, ("INCR", "{jobs}count"))
+    assert [client.reply() for _ in range(300)][2::3] == list(range(1, 101))
 
 
 @pytest.mark.parametrize("padding", [0, 10])
