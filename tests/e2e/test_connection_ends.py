@@ -133,6 +133,16 @@ def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipelin
             assert client.lpop("jobs") == b"job"
 
 
+def test_nothing_runs_after_quit_in_a_pipeline_that_was_blocked(start: Start) -> None:
+    _, client = ready(start, "--save", "")
+    before = b"BLPOP jobs 0.02\r\n" + encode_command([b"SET", b"k", b"x" * 1000]) * 2500 + b"INCR n\r\n"
+    with connecting.dial(client.get_connection_kwargs()["port"]) as worker:
+        with suppress(ConnectionError, ssl.SSLError):
+            worker.sendall(before + b"QUIT\r\n" + b"INCR n\r\n" * 5_000_000)
+        until("its end", lambda: client.get("n") and len(client.client_list()) == 1)
+    assert client.get("n") == "1"
+
+
 def test_the_input_of_a_blocked_client_evicts_nothing(start: Start) -> None:
     _, client = ready(start, "--save", "", "--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
     client.set("kept", 1)

@@ -509,7 +509,7 @@ class ClientConnection:
             self._clients.checked_ns = began_ns
             self._clients.host.before_requests()
         self._out = new_buffer(self._replied_bytes)
-        while True:
+        while not self.session.close_after_reply:  # A timer may still resume the pipeline behind QUIT.
             try:
                 if self._acks.is_on or self._held.size_bytes:
                     self._serve_holding(self._out)
