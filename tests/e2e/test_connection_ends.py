@@ -166,6 +166,18 @@ def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
         until("its end", lambda: len(client.client_list()) == 1)
 
 
+def test_a_client_that_does_not_read_is_closed_at_the_query_buffer_limit(start: Start) -> None:
+    _, client = ready(start, "--save", "", "--client-query-buffer-limit", "2mb")
+    client.setrange("large", 30_000_000, "x")
+    with connecting.dial(client.get_connection_kwargs()["port"]) as stalled:
+        stalled.sendall(b"GET large\r\nBLPOP jobs 0\r\n")
+        assert stalled.recv(1) == b"$"
+        with suppress(ConnectionError, ssl.SSLError):
+            stalled.sendall(b"PING\r\n" * 500_000)
+        until("its end", lambda: len(client.client_list()) == 1)
+    assert client.info()["client_query_buffer_limit_disconnections"] == 1
+
+
 def test_timeout_closes_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
     _, client = ready(start, "--save", "", "--timeout", "2")
     size = client.setrange("large", 20_000_000, "x")

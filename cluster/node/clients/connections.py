@@ -231,7 +231,7 @@ class ClientConnection:
                     raise QueryBufferExceeded
         except QueryBufferExceeded as error:
             self._refuse_protocol(error, bytearray())
-            self._link.close()
+            self._link.abort()  # A client that does not read would otherwise keep all that input.
             return
         if (self._held.size_bytes or self._awaiting_stream) and self.session.close_after_reply:
             return
