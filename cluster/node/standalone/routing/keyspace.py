@@ -71,7 +71,9 @@ def _random_key(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
 
 def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
     # Only a shard knows whether it would refuse, as during a key-by-key move. Every user may run HELLO.
-    yield from _read_all(tunnels, [b"HELLO"])
+    for reply in (yield from _read_all(tunnels, [b"HELLO"])):
+        if is_error(reply) and not b"".join(reply).startswith(b"-ERR unknown command"):  # It may be renamed.
+            return reply
     left = slotset.ALL_SLOTS
     while True:
         shards = _shards(tunnels, left)

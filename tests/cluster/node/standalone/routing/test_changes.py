@@ -138,6 +138,18 @@ def test_a_flush_that_times_out_during_a_key_by_key_move_deletes_nothing():
     assert ask(client, "FLUSHALL", "DBSIZE") == [b"OK", 0]
 
 
+def test_a_flush_deletes_nothing_if_a_shard_hangs_and_dies():
+    cluster = Routed(standalone_wait_ms="200", cluster_require_full_coverage="no")
+    victim, keys, client = cluster.shards[1], cluster.shard_keys(), cluster.plain()
+    ask(client, *(f"SET {key} v" for key in keys))
+    victim.world.pause()
+    client.send("FLUSHALL")
+    cluster.run(20)
+    victim.crash()
+    assert client.reply() == LOST
+    assert client.call("EXISTS", keys[0], keys[2]) == 2
+
+
 def test_requests_for_a_dead_shard_time_out_together_and_change_nothing():
     cluster = Routed(standalone_wait_ms="2500", cluster_require_full_coverage="no", timeout="1")
     entry, (own, dead, _) = cluster.shards[0], cluster.shard_keys()
