@@ -195,10 +195,12 @@ class WriteAcks:
         """Returns the offset of the latest change to the data, and requests acks if no reply has done so.
 
         No reply has for an eviction, a write under CLIENT REPLY OFF, or one that is waking blocked clients.
+        Nor has the reply to a client that disconnected before the stream was sent.
         """
         replication = self._replication
-        if replication.data_offset > self._written:
-            self._written = self._getack_offset = replication.data_offset
+        is_orphaned = self._getack_offset < self._written and not self._waiting
+        if replication.data_offset > self._written or (is_orphaned and self._written > self._start_offset):
+            self._written = self._getack_offset = max(self._written, replication.data_offset)
             if self._written > self.confirmed and not replication.offset_frozen:
                 replication.ask_for_acks()
         return self._written

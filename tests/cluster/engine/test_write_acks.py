@@ -70,6 +70,15 @@ def test_reads_wait_for_unacknowledged_writes() -> None:
     assert reader.take(30) == b"$1\r\n2\r\n:1\r\n"
 
 
+def test_a_read_asks_for_the_acks_of_a_writer_that_has_gone() -> None:
+    cluster, (first, _) = formed()
+    reader = Raw(cluster, first)
+    for count in (1, 2):  # The replica's periodic ack could release one of the reads.
+        connection = first.node.clients.connections[int(Raw(cluster, first).send("CLIENT ID")[1:])]
+        first.world.run(lambda gone=connection: (gone.received(b"INCR b\r\n"), gone.closed("")))
+        assert reader.send("GET b") == b"$1\r\n%d\r\n" % count
+
+
 def test_exec_and_woken_clients_wait_for_acks_too() -> None:
     cluster, (first, replica) = formed()
     waiter, writer = Raw(cluster, first), Raw(cluster, first)
