@@ -777,4 +777,5 @@ class ClientConnection:
             context.argv = []
         else:
             # Resume from a timer, because the caller may be iterating over a list of blocked requests.
+            # Reading goes on meanwhile, or the next BLPOP could pop for a client that has just gone.
             self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process_from_timer)
