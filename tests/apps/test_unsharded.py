@@ -181,7 +181,7 @@ def run_across(kill, name, port, folder):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     # On a loaded machine, a replica can take longer than the default second to acknowledge a write.
-    options = {} if KILLS else {"cluster-write-acks-timeout-ms": "30000"}
+    options = {"cluster-write-acks-timeout-ms": "1000" if KILLS else "30000"}
     with UnshardedCluster(tmp_path_factory.mktemp("unsharded"), **options) as running:
         yield running
 

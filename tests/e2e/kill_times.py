@@ -170,6 +170,7 @@ def kill_unsharded_primary(cluster: UnshardedCluster, replica_index: int) -> Kil
 
 def _measure_unsharded(setup: Setup, rounds: int) -> list[Kill]:
     options = {"cluster-write-acks": str(setup.acks), "appendonly": "no", "save": ""}
+    options["cluster-write-acks-timeout-ms"] = "1000"  # The figures are for the default.
     if setup.tls:
         options["cluster-secret"] = os.urandom(16).hex()
     kills = []

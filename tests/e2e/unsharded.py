@@ -16,6 +16,7 @@ OPTIONS = {
     "cluster-shards": "0",
     "cluster-replicas": "2",
     "cluster-node-timeout": "15000",
+    "cluster-write-acks-timeout-ms": "5000",  # On a loaded machine, a replica can need over a second.
     "protected-mode": "no",  # A relayed client is never local.
 }
 
