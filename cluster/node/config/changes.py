@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.core.core import Core
@@ -73,8 +74,9 @@ class ConfigHost(TlsHost, Protocol):
 class ConfigChanges:
     """Passes changed directives on to the components that use them."""
 
-    def __init__(self, host: ConfigHost) -> None:
+    def __init__(self, host: ConfigHost, on_applied: Callable[[], None]) -> None:
         self._host = host
+        self._on_applied = on_applied
         self._tls = TlsFiles(host)
 
     def begin_tls(self) -> None:
@@ -94,6 +96,7 @@ class ConfigChanges:
         if proof is not None:
             proof.apply_settings(leaves_folder=name == "dir")
         self._apply(name)
+        self._on_applied()
         self._host.server.replication.note_settings()
 
     def _apply(self, name: str) -> None:

@@ -10,6 +10,7 @@ from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip.health import NodeHealth
 
@@ -24,6 +25,7 @@ STALL_CHECKS = 3
 class HealthHost(Protocol):
     """The parts of ServerNode that can make it sick."""
 
+    world: World
     log: Log
     server: Server
     rdb: RdbPersistence
@@ -47,6 +49,14 @@ class HealthCheck:
     def tick(self) -> None:
         self._stalled_checks = self._stalled_checks + 1 if self._stall() else 0
         self.update()
+
+    def option_changed(self) -> None:
+        """A shared setting can cure all nodes at once. A primary that waited for its cron could still hand
+        over to a replica whose cron came first.
+        """
+        server = self._node.server
+        if server.health.is_sick and server.replication.primary is None:
+            self._node.world.call_soon(self.update)
 
     def update(self) -> None:
         server, before = self._node.server, self._node.server.health

@@ -77,6 +77,16 @@ def test_a_primary_with_a_failed_disk_hands_over_and_later_recovers(fault, polic
     cluster.assert_nothing_lost()
 
 
+@pytest.mark.parametrize("setting", [("stop-writes-on-bgsave-error", "no"), ("save", "")])
+def test_a_setting_cures_a_primary_before_the_next_cron(setting):
+    cluster = Unsharded()
+    fail_saves(cluster, cluster.primary, *cluster.replicas)
+    assert cluster.primary.node.core.me.health.is_sick
+    cluster.primary.call("CONFIG", "SET", *setting)
+    cluster.run(1)
+    assert not cluster.primary.node.core.me.health.is_sick
+
+
 def test_a_primary_that_cannot_save_its_config_hands_over_without_voting():
     cluster = Unsharded()
     cluster.write()
