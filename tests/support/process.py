@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
-import sys
-import threading
+import tempfile
+import weakref
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -14,14 +16,18 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from starling.hot_path import FORM, VARIABLE
+from starling.tools.up import processes
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support import connecting
+from tests.support.forking import fork_node
+from tests.support.waiting import until
 
 ROOT = Path(__file__).parents[2]
 PROGRAM = "import sys; from starling.cluster.node.process import main; sys.exit(main(sys.argv[1:]))"
 CLI = NODE_COMMAND[:-1]
 """The command line of `starling`."""
+_ENVIRONMENT = {"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin", "TZ": "UTC", VARIABLE: FORM}
 
 
 def output_of(*command: str | Path, code: int | None = 0, timeout_s: float = 280, **options: Any) -> str:
@@ -32,58 +38,57 @@ def output_of(*command: str | Path, code: int | None = 0, timeout_s: float = 280
 
 
 class Process:
-    """A node process whose output is collected in `lines` by a background thread."""
+    """A node process. It comes from a fork server, unless it has its own stdin, environment or command."""
 
     def __init__(self, folder, arguments, stdin="", environment=None, command=None) -> None:
         folder.mkdir(exist_ok=True)
-        variables = {"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin", "TZ": "UTC", VARIABLE: FORM}
-        self.process = subprocess.Popen(
-            [*(command or (sys.executable, "-c", PROGRAM)), *arguments],
-            cwd=folder,
-            env=variables | (environment or {}),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        assert self.process.stdin is not None
-        self.process.stdin.write(stdin)
-        self.process.stdin.close()
-        self.lines: list[str] = []
-        self._grown = threading.Condition()
-        self._reader = threading.Thread(target=self._read)
-        self._reader.start()
+        # Tests list the node's folder and make it read-only, so the output goes elsewhere.
+        descriptor, name = tempfile.mkstemp(prefix="starling-", suffix=".log")
+        os.close(descriptor)
+        self._output = Path(name)
+        weakref.finalize(self, self._output.unlink)
+        if processes.CAN_FORK and not (stdin or environment or command):
+            self.process = fork_node([*NODE_COMMAND, *arguments], folder, self._output, _ENVIRONMENT)
+            return
+        with self._output.open("ab") as output:
+            self.process = subprocess.Popen(
+                [*(command or NODE_COMMAND), *arguments],
+                cwd=folder,
+                env=_ENVIRONMENT | (environment or {}),
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+                text=True,
+            )
+        with self.process.stdin as pipe:
+            pipe.write(stdin)
 
-    def _read(self) -> None:
-        assert self.process.stdout is not None
-        for line in self.process.stdout:
-            with self._grown:
-                self.lines.append(line.rstrip("\n"))
-                self._grown.notify_all()
-        with self._grown:
-            self._grown.notify_all()
+    @property
+    def lines(self) -> list[str]:
+        """What the process has written to stdout and stderr."""
+        return self._output.read_text(errors="replace").splitlines()
 
-    def wait_for(self, text: str, timeout_s: float = 20) -> str:
+    def wait_for(self, text: str, timeout_s: float = 60) -> str:
         """Waits for a log line that contains `text`, and returns the first one."""
 
         def found() -> list[str]:
             return [line for line in self.lines if text in line]
 
-        with self._grown:
-            assert self._grown.wait_for(lambda: bool(found()) or self.process.poll() is not None, timeout_s)
+        until(f"the log to say {text!r}", lambda: found() or self.process.poll() is not None, timeout_s)
         assert found(), self.lines
         return found()[0]
 
     def end(self) -> tuple[int, str]:
         """Waits for the process to exit, and returns its exit code and all its output."""
-        code = self.process.wait(timeout=20)
-        self._reader.join()
-        self.process.stdout.close()
-        return code, "\n".join(self.lines)
+        until("the process to exit", lambda: self.process.poll() is not None)
+        return self.process.returncode, "\n".join(self.lines)
+
+    def terminate(self) -> None:
+        self.process.send_signal(signal.SIGTERM)
 
     def kill(self) -> None:
-        self.process.kill()
-        self.end()
+        self.process.send_signal(signal.SIGKILL)
+        self.process.wait()
 
 
 Start = Callable[..., Process]

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -15,11 +16,18 @@ import redis
 
 from starling.cluster.node.process import main
 from starling.tools.up.ports import free_port
+from starling.tools.up.processes import NODE_COMMAND
 from tests.support.oracle import real_server
 from tests.support.process import Start, client_of, ready
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def start(start: Start) -> Start:
+    """These tests are about starting, so their nodes are not forked."""
+    return partial(start, command=NODE_COMMAND)
 
 
 def test_startup_and_sigterm_produce_the_redis_log_lines_and_files(start: Start, tmp_path: Path) -> None:

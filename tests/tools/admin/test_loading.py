@@ -94,7 +94,7 @@ def test_tools_wait_for_a_real_node(
     # The first call imports the subcommands, which can take longer than the node's load.
     main(["call", where, "PING"])
     for tool in tools:
-        node.process.terminate()
+        node.terminate()
         node.end()
         node = start(*arguments)
         node.wait_for("Running mode=cluster")

@@ -70,7 +70,7 @@ def test_a_node_without_bind_addresses_serves_its_unix_socket(start: Start, tmp_
         process.wait_for("Ready to accept connections")
         with chdir(tmp_path), redis.Redis(unix_socket_path="s") as client:
             assert client.config_set("bind", "") and client.config_rewrite()
-        process.process.terminate()
+        process.terminate()
         assert process.end()[0] == 0
     assert "required for the Cluster bus" in start(str(config), "--cluster-enabled", "yes").end()[1]
     assert "Configured to not listen anywhere" in start(str(config), "--unixsocket", "").end()[1]
