@@ -25,9 +25,18 @@ up: $(RUNNABLE)
 down: $(RUNNABLE)
 	$(BIN)/starling down
 
+# If ccache is installed, all checkouts share its cache and Cython's, so a new one compiles only what differs.
+# ccache needs this sloppiness for a precompiled header and for files that were just generated.
+STARLING_BUILD_CACHE ?= $(HOME)/.cache/starling/build
+CACHED = $(if $(and $(STARLING_BUILD_CACHE),$(shell command -v ccache)), \
+    CC="ccache $(CC)" CCACHE_BASEDIR="$(CURDIR)" CCACHE_NOHASHDIR=1 CCACHE_MAXSIZE=500M \
+    CCACHE_SLOPPINESS=$(CCACHE_SLOPPINESS) CCACHE_DIR="$(abspath $(STARLING_BUILD_CACHE))/ccache" \
+    CYTHON_CACHE_DIR="$(abspath $(STARLING_BUILD_CACHE))/cython")
+CCACHE_SLOPPINESS := pch_defines,time_macros,include_file_mtime,include_file_ctime
+
 # Builds the compiled modules, which nodes use from their next start. Needs a C compiler and a few minutes.
 compiled: $(COMPILABLE)
-	$(BIN)/python setup.py --quiet build_ext --inplace
+	$(CACHED) $(BIN)/python setup.py --quiet build_ext --inplace
 
 # Builds a binary wheel in dist/ for each of these Python versions that is installed.
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15

@@ -203,6 +203,7 @@ def to_c() -> dict[str, str]:
         compiler_directives=DIRECTIVES,
         shared_utility_qualified_name=RUNTIME,
         quiet=True,
+        cache=bool(os.environ.get("CYTHON_CACHE_DIR")),
     )
     wanted = [
         Extension(name, [path_of(name, suffix)])
@@ -249,8 +250,12 @@ def staged_sources() -> Path:
 
     The copies keep their modification times, so Cython still translates only what has changed.
     """
+    import Cython
+
     stage = ROOT / "build" / "sources"
     rmtree(stage, ignore_errors=True)
+    # Cython's cache key has the path of each .pxd file. In .venv, that would differ between checkouts.
+    copytree(Path(Cython.__file__).with_name("Includes"), stage)
     for name in FOLDERS:
         copytree(ROOT / name, stage / "starling" / name, ignore=ignore_patterns("__pycache__", "course"))
     copy(ROOT / "starling" / "__init__.py", stage / "starling")
