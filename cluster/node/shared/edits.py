@@ -442,7 +442,8 @@ class EditTracker:
         keys = {key for key in keys if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS}
         if keys:
             self.read_files()
-        for key in keys | {REQUIREPASS} if DEFAULT_USER in keys else keys:
+        # Users come first, or an edited line could keep a requirepass that a command has replaced.
+        for key in sorted(keys | {REQUIREPASS} if DEFAULT_USER in keys else keys, reverse=True):
             if key in self._file.loaded or key in self._file.written:
                 version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))
                 old = _shared(before, key) or current

@@ -322,3 +322,15 @@ def test_a_line_that_is_rolled_back_outdates_the_requirepass_in_between():
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["A"] * 3
+
+
+def test_an_edit_of_a_saved_line_restores_no_requirepass_that_the_command_has_replaced():
+    cluster = with_two_files()
+    cluster.edit("", "B", "pw")
+    for host in cluster.hosts:
+        for request in ("ACL SETUSER default resetpass >C", "ACL SAVE"):
+            cluster.do(request, host)
+    cluster.edit("user default ", "on nopass ~* +@all", ACL)
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["C"] * 3
