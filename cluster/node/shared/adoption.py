@@ -11,57 +11,76 @@ which that member may return with.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
-from starling.cluster.core.core import Core
-from starling.cluster.core.data.shared_content import Key, Kind
-from starling.cluster.node.shared.edits import version_of
-from starling.cluster.node.shared.history import ADOPTED, EDITS_PREFIX, edit_token, edits_key, listed_edits
+from starling.cluster.core.data.shared_content import Content, Key, Kind
+from starling.cluster.node.shared import decision
+from starling.cluster.node.shared.history import EDITS_PREFIX, edit_token, edits_key, listed_edits
+from starling.cluster.node.shared.own_state import OwnState, version_of
 from starling.cluster.node.shared.own_values import Part
-from starling.cluster.node.shared.precedence import Precedence
-from starling.cluster.server.shared.draft import Draft
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
-from starling.cluster.session.acl.rules import as_text
-from starling.cluster.spec.options import why_not_shared
 
 
-def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draft: Draft) -> None:
-    """Shares the edits that all other live members list too, and lists the rest and the `local` changes."""
-    content = draft.content
-    remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
-    edits = precedence.edits(content)
-    peers = [peer for peer in core.members.others if not peer.failed]
-    lists = [listed_edits(content, peer.node_id) for peer in peers]
-    for key, own in precedence.undated(content) if any(lists) else ():
-        # Another member has seen that this value is an edit.
-        if any(edit_token(key, own, version_of(content, key)) in each for each in lists):
-            edits[key] = own
-    is_member_down = len(peers) < len(core.members.others)
-    if REQUIREPASS not in edits and precedence.has_new_requirepass(content):
+class Membership(NamedTuple):
+    """The ids of this node and of the other members."""
+
+    me: str
+    live: Sequence[str]
+    failed: Sequence[str]
+
+
+def own_edits(own: OwnState, content: Content, members: Membership) -> dict[Key, bytes | None]:
+    """Returns the node's edits, with the undated values that another member has found to be edits."""
+    found, lists = decision.edits(own, content), [listed_edits(content, each) for each in members.live]
+    for key, value in decision.undated(own, content) if any(lists) else ():
+        token = edit_token(key, value, version_of(content, key))
+        if any(token in each for each in lists):
+            found[key] = value
+    return found
+
+
+def choose(
+    own: OwnState, content: Content, members: Membership, edits: Mapping[Key, bytes | None]
+) -> tuple[list[Key], list[bytes]]:
+    """Returns the edits to share now, in order, and the tokens that list the rest."""
+    lists, adopted, tokens = [listed_edits(content, each) for each in members.live], [], []
+    default = decision.resolve_default(own, content, only_certain=False)
+    if default.has_new_requirepass and REQUIREPASS not in edits:
         # This node's line overrides it, which must not stop members without that line from sharing it.
         version = version_of(content, REQUIREPASS)
-        remaining.append(b"~" + edit_token(REQUIREPASS, precedence.own[REQUIREPASS], version))
-    if REQUIREPASS in edits or (edits and is_member_down):
-        precedence.tracker.read_files()
+        tokens.append(b"~" + edit_token(REQUIREPASS, own.values[REQUIREPASS], version))
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.
         token = edit_token(key, edits[key], version_of(content, key))
-        name, value = as_text(key[1]), edits[key]
-        # A member that returns with the next edit would take this one for the later change.
-        is_next = key == REQUIREPASS and Part.PASSWORDS in precedence.tracker.unloaded(DEFAULT_USER)
-        must_wait = is_member_down and (is_next or precedence.tracker.unloaded(key))
-        if must_wait or not all(token in each or (b"~" + token in each and not is_next) for each in lists):
-            remaining.append(token)
-        elif key[0] == Kind.USER or value is None:
-            draft.written[key] = value
-        elif not why_not_shared(name, as_text(value)):
-            draft.set_directives({name: as_text(value)})
-    if draft.written:
-        draft.written[ADOPTED] = core.me.node_id.encode()
-    own_key, listed = edits_key(core.me.node_id), b" ".join(remaining) or None
-    if content.get(*own_key).value == listed:
-        return
+        if _is_agreed(own, key, token, lists, is_member_down=bool(members.failed)):
+            adopted.append(key)
+        else:
+            tokens.append(token)
+    return adopted, tokens
+
+
+def _is_agreed(
+    own: OwnState, key: Key, token: bytes, lists: list[frozenset[bytes]], *, is_member_down: bool
+) -> bool:
+    has_next_line = key == REQUIREPASS and Part.PASSWORDS in own.unloaded(DEFAULT_USER)
+    if is_member_down and (has_next_line or own.unloaded(key)):
+        return False  # A member that returns with the next edit would take this one for the later change.
+    accepted = {token} if has_next_line else {token, b"~" + token}
+    return all(accepted & each for each in lists)
+
+
+def updated_lists(
+    content: Content, members: Membership, local: Iterable[Key], tokens: list[bytes]
+) -> dict[Key, bytes | None]:
+    """Returns the entries that list this node's `local` changes and edits, and drop former members' lists."""
+    listed = b" ".join([b"local@%d" % content.get(*key).version for key in sorted(local)] + tokens) or None
+    if content.get(*edits_key(members.me)).value == listed:
+        return {}
+    return dict.fromkeys(_abandoned_lists(content, members)) | {edits_key(members.me): listed}
+
+
+def _abandoned_lists(content: Content, members: Membership) -> Iterator[Key]:
+    in_use = set(map(edits_key, (members.me, *members.live, *members.failed)))
     for key, entry in content.entries.items():
-        is_list = key[0] == Kind.INTERNAL and key[1].startswith(EDITS_PREFIX) and entry.value
-        if is_list and core.members.get(as_text(key[1].removeprefix(EDITS_PREFIX))) is None:
-            draft.written[key] = None
-    draft.written[own_key] = listed
+        if key[0] == Kind.INTERNAL and key[1].startswith(EDITS_PREFIX) and entry.value and key not in in_use:
+            yield key

@@ -9,21 +9,12 @@ first seen at a start always gets this check, and can return only to what the no
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
-from starling.cluster.node.shared.own_file import OUTDATED, Dated
-from starling.cluster.node.shared.own_values import (
-    Fingerprints,
-    Part,
-    fingerprints,
-    parts_set_by,
-    rival,
-    whole_fingerprint,
-)
-from starling.cluster.server.shared.draft import Draft
+from starling.cluster.node.shared.own_state import OUTDATED, Dated, shared_parts
+from starling.cluster.node.shared.own_values import Fingerprints, Part, fingerprints, rival, whole_fingerprint
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, former_key, shared_entry
 
 EDITS_PREFIX: Final = b"edited "
@@ -86,44 +77,70 @@ def was_replaced_whole(content: Content, key: Key, whole: str) -> bool:
     return replaced.value == whole.encode() and not (by_part.value and by_part.version >= replaced.version)
 
 
-def record_former(
-    draft: Draft,
-    key: Key,
-    in_force: bytes | None,
-    own: Iterable[tuple[Part, Dated]],
-    overridden: set[Part],
-    *,
-    is_stated: bool,
-) -> None:
-    """Remembers what a change replaces: the shared value, and the author's `own` ones.
+class Replacement(NamedTuple):
+    """A change of an entry, as its author sees it."""
 
-    The parts that are `overridden` on the author count as set by the change.
-    A directive starts afresh once all members have an edit, so that their configuration can be rolled back.
-    A deletion frees the history, unless the entry `is_stated` in the author's configuration.
-    """
-    content, value, kept = draft.content, draft.written[key], []
-    entry, new = shared_entry(content, key), fingerprints(key, value)
-    old = fingerprints(key, in_force if entry is None else entry.value)
-    same = {part for part in new if key[0] == Kind.USER and old.get(part) == new[part]}
-    set_again = same & overridden.union(*map(parts_set_by, draft.rules.get(key, ())))
-    if (value is not None or is_stated) and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
-        untouched = same - set_again
-        found = [
-            each for each in (*old.items(), *fingerprints(key, in_force).items()) if each[0] not in untouched
-        ]
-        found += [(part, each[0]) for part, each in own if part not in untouched or each.version == OUTDATED]
-        replaced = [one for part, items in found if items != new.get(part) for one in items]
-        if Part.PASSWORDS in untouched:
-            replaced = [each for each in replaced if each not in new[Part.PASSWORDS]]
-        if (Part.PASSWORDS, []) in found and new.get(Part.PASSWORDS):
-            replaced.append(NO_PASSWORDS)
-        history = dict.fromkeys(replaced + former(content, key))
-        for part, count in _KEPT.items():
-            kept += [each for each in history if each.startswith(part)][:count]
-        if set_again or (is_stated and key[0] == Kind.USER):
+    key: Key
+    new: Fingerprints
+    current: Fingerprints
+    """The value that is in force on the author."""
+    own: list[tuple[Part, Dated]]
+    """The parts of the author's configuration that are earlier than the change."""
+    set_parts: set[Part]
+    """The parts that the change names, or that a command has overridden on the author."""
+    is_stated: bool
+    """Whether the author's configuration has the entry."""
+    is_adopted: bool
+    """Whether the change shares an edit that all members have."""
+
+
+def history_entry(content: Content, change: Replacement) -> dict[Key, bytes | None]:
+    """Returns the entry that remembers what a change replaces, unless it stays as it is."""
+    key, new, is_user = change.key, change.new, change.key[0] == Kind.USER
+    old, history, kept = shared_parts(content, key) or change.current, former(content, key), []
+    same = {part for part in new if is_user and old.get(part) == new[part]}
+    set_again, untouched = same & change.set_parts, same - change.set_parts
+    if not _clears_history(change):
+        kept = _newest(_replaced(change, old, untouched) + history)
+        if set_again or (change.is_stated and is_user):
             kept.append(_SET_PARTS + "".join(sorted(new.keys() - untouched)))
-    if kept != former(content, key) or set_again:
-        draft.written[former_key(key)] = " ".join(kept).encode() or None
+    return {former_key(key): " ".join(kept).encode() or None} if kept != history or set_again else {}
+
+
+def _clears_history(change: Replacement) -> bool:
+    """A directive starts afresh once all members have an edit, so that their configuration can be rolled
+    back. A deletion frees the history, unless the author's configuration could bring the entry back.
+    """
+    if change.is_adopted and change.key[0] == Kind.DIRECTIVE:
+        return True
+    return Part.ABSENT in change.new and not change.is_stated
+
+
+def _earlier(change: Replacement, old: Fingerprints, untouched: set[Part]) -> list[tuple[Part, list[str]]]:
+    found = [
+        (part, items) for part, items in (*old.items(), *change.current.items()) if part not in untouched
+    ]
+    return found + [
+        (part, each.fingerprints)
+        for part, each in change.own
+        if part not in untouched or each.version == OUTDATED
+    ]
+
+
+def _replaced(change: Replacement, old: Fingerprints, untouched: set[Part]) -> list[str]:
+    earlier, new = _earlier(change, old, untouched), change.new
+    valid = new[Part.PASSWORDS] if Part.PASSWORDS in untouched else []
+    replaced = [one for part, items in earlier if items != new.get(part) for one in items if one not in valid]
+    if (Part.PASSWORDS, []) in earlier and new.get(Part.PASSWORDS):
+        replaced.append(NO_PASSWORDS)
+    return replaced
+
+
+def _newest(history: list[str]) -> list[str]:
+    unique, kept = dict.fromkeys(history), []
+    for part, count in _KEPT.items():
+        kept += [each for each in unique if each.startswith(part)][:count]
+    return kept
 
 
 def untouched_parts(before: Content, content: Content, key: Key, old: Fingerprints) -> set[Part]:

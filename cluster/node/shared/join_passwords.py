@@ -9,8 +9,8 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.admission import CLIENT_WAIT_MS
-from starling.cluster.node.shared.edits import version_of
 from starling.cluster.node.shared.history import former
+from starling.cluster.node.shared.own_state import version_of
 from starling.cluster.node.shared.own_values import Part, fingerprint, parsed_users, rival
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.server import Server
@@ -120,7 +120,7 @@ class JoinPasswords:
     def _unloaded(self, user: User, source: Key, hashes: Iterable[bytes]) -> list[bytes]:
         """Returns those `hashes` of a source that are known to be later than the user's passwords."""
         content, key = self._core.shared.content, rival(source)
-        edit = self._precedence.tracker.unloaded(source).get(Part.PASSWORDS)
+        edit = self._precedence.tracker.state.unloaded(source).get(Part.PASSWORDS)
         # A local command has no date, so it may have retired what the files have.
         if edit is None or credentials(user_value(user)) != credentials(
             self._precedence.wanted(content, key)

@@ -19,8 +19,9 @@ from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared import decision
 from starling.cluster.node.shared.admission import ClientAdmission
-from starling.cluster.node.shared.adoption import plan_adoption
+from starling.cluster.node.shared.adoption import Membership
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.history import untouched_parts
@@ -159,10 +160,16 @@ class SharedManager:
             if self._is_unsaved:
                 self._save()
             if not self._submitter.queue and not self.is_stale:
-                plan = partial(plan_adoption, self._core, self._precedence, self._local_directives())
+                plan = partial(self._plan_adoption, self._local_directives())
                 self._submitter.submit(None, plan, lambda _reply: None)
                 self._first_aid.store()
         self._report()
+
+    def _plan_adoption(self, local: list[Key], draft: Draft) -> None:
+        others = self._core.members.others
+        live = [peer.node_id for peer in others if not peer.failed]
+        failed = [peer.node_id for peer in others if peer.failed]
+        self._precedence.plan_adoption(Membership(self._core.me.node_id, live, failed), local, draft)
 
     # Applying
 
@@ -180,7 +187,7 @@ class SharedManager:
         if not is_current:
             self._admission.begin()
         elif (self._core.members.others or shared.content.version) and not tracker.has_history:
-            tracker.caught_up(self._precedence.own)
+            tracker.caught_up()
         if shared.in_force is not self._content:
             self._take_content()
         if is_current and not shared.content.version:
@@ -291,7 +298,7 @@ class SharedManager:
     # Reporting
 
     def _log_conflicts(self) -> None:
-        conflicts = set(self._precedence.conflicts(self._content))
+        conflicts = set(decision.conflicts(self._precedence.tracker.state, self._content))
         for key, wins in sorted(conflicts - self._logged):
             own = f"The {label(key)} in this node's configuration"
             if is_public(key):
@@ -344,7 +351,7 @@ class SharedManager:
 
     def differences(self) -> Iterator[Difference]:
         precedence, failures = self._precedence, self._failures | self._libraries.failures
-        conflicts = dict(precedence.conflicts(self._content))
+        conflicts = dict(decision.conflicts(precedence.tracker.state, self._content))
         yield from (Difference(key, "unstored") for key in sorted(self._core.shared.unstored.entries))
         for key in sorted({*self._entries, *conflicts, *failures}):
             if key in failures:
@@ -371,7 +378,7 @@ class SharedManager:
         self._save()
 
         def plan(draft: Draft) -> Reply:
-            draft.written |= self._precedence.loaded_users(draft.content, before)
+            draft.written |= decision.loaded_users(self._precedence.tracker.state, draft.content, before)
             return OK
 
         return plan

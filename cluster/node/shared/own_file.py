@@ -7,38 +7,14 @@ held, and the fields that 1.0 reads. A node with a damaged file acts as a blank 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any
 
-from starling.cluster.core.data.shared_content import Key
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.own_state import Dated, Dates
 from starling.cluster.node.shared.own_values import Part
 from starling.cluster.node.world import World
-
-OUTDATED: Final = -1
-
-
-class Dated(NamedTuple):
-    """A part of an own value, which was written after this `version` of the shared entry.
-
-    Unless that `is_certain`, the part applies only once all members have it. `retired` are those of its
-    passwords that are older than the edit. A restart does not apply a part that `needs_acl_load`.
-    """
-
-    fingerprints: list[str]
-    version: int = OUTDATED
-    is_certain: bool = True
-    retired: Sequence[str] = ()
-    needs_acl_load: bool = False
-    replaces: Sequence[str] = ()
-    """The shared part before the edit, to which the configuration can be rolled back.
-
-    For requirepass, the passwords of the default user's loaded line count as shared already.
-    """
-
-
-Dates: TypeAlias = dict[Key, dict[Part, Dated]]
 
 
 def _encode(dates: Dates) -> list[Any]:

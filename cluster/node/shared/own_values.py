@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from functools import lru_cache
 from hashlib import sha256
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.server.shared.entries import (
@@ -77,6 +77,10 @@ def with_parts_of(wanted: bytes, current: bytes, kept: set[Part]) -> bytes:
 
 def fingerprint(part: Part, item: bytes) -> str:
     return part + sha256(item).hexdigest()[:12]
+
+
+OFF: Final = [fingerprint(Part.ENABLED, b"off")]
+NOPASS: Final = [fingerprint(Part.PASSWORDS, b"nopass")]
 
 
 def fingerprints(key: Key, value: bytes | None) -> Fingerprints:

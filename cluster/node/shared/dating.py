@@ -1,0 +1,122 @@
+"""Decides whether a new part of a node's configuration was written after the shared value that it rivals.
+
+The node reads its files whenever the shared state changes, so what it finds new in them later is later. That
+needs no clock. Where it could not watch, as with flags, a value is later unless the cluster has replaced it.
+
+A modification time would not do: it covers a whole file, and clocks differ.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from starling.cluster.core.data.shared_content import Content, Key, Kind
+from starling.cluster.node.shared.history import NO_PASSWORDS, former, is_listed, was_replaced_whole
+from starling.cluster.node.shared.own_state import (
+    OUTDATED,
+    Dated,
+    OwnState,
+    PartDates,
+    shared_parts,
+    version_of,
+)
+from starling.cluster.node.shared.own_values import OFF, Fingerprints, Part, rival, whole_fingerprint
+
+
+class Found(NamedTuple):
+    """A part of the configuration, whose fingerprints `items` differ from the `last` ones."""
+
+    key: Key
+    part: Part
+    items: list[str]
+    last: Dated | None
+    is_seen: bool
+    """Whether it is known to have appeared after the shared value."""
+    overwritten_version: int | None
+    """The date that the same items had when a save overwrote them."""
+    line: Sequence[str]
+    """For requirepass, the passwords of the `user default` line that it follows."""
+
+
+def date(content: Content, found: Found) -> Dated:
+    version, shared = version_of(content, found.key), shared_parts(content, found.key)
+    if not version:
+        return Dated(found.items, version, replaces=found.line)
+    if found.items == shared.get(found.part):
+        return Dated(found.items, version)
+    if found.overwritten_version not in (None, version):
+        return _date_restored(found, version, shared.get(found.part, ()))
+    return _date_edit(found, version, shared, former(content, rival(found.key)))
+
+
+def _date_restored(found: Found, version: int, shared: Sequence[str]) -> Dated:
+    """Config management may have undone a save. Not even ACL LOAD lets that restore a login."""
+    adds_login = found.part != Part.VALUE and found.items != OFF and not set(found.items) <= set(shared)
+    if found.is_seen and found.key[0] == Kind.USER and not adds_login:
+        return Dated(found.items, version, needs_acl_load=True)
+    return Dated(found.items)
+
+
+def _date_edit(found: Found, version: int, shared: Fingerprints, history: list[str]) -> Dated:
+    valid = shared.get(found.part, ())
+    left_over, is_seen = _compare_with_last(found, version, valid)
+    replaced = set() if is_seen else set(history)
+    retired = (left_over | replaced).intersection(found.items).difference(valid)
+    if _has_nothing_new(found, left_over, replaced, retired) or (Part.ABSENT in shared and not is_seen):
+        return Dated(found.items, is_certain=is_seen)
+    return Dated(found.items, version, retired=sorted(retired), replaces=found.line or valid)
+
+
+def _compare_with_last(found: Found, version: int, valid: Sequence[str]) -> tuple[set[str], bool]:
+    """Returns the items that are left over from before the shared value, and whether the rest is later."""
+    last = found.last
+    if last is None:
+        return set(), found.is_seen
+    if last.version != version or not last.is_certain:
+        return set(last.fingerprints), found.is_seen
+    # The latest change was an edit too. Of a user, only that edit can be rolled back.
+    may_return = rival(found.key)[0] != Kind.USER or set(found.items) <= {*last.replaces, *valid}
+    return set(last.retired), found.is_seen or may_return
+
+
+def _has_nothing_new(found: Found, left_over: set[str], replaced: set[str], retired: set[str]) -> bool:
+    items = set(found.items)
+    if not items:
+        return NO_PASSWORDS in replaced and found.last is None
+    return items <= retired or (items - left_over or items) <= replaced
+
+
+def can_date_when_blank(own: OwnState, key: Key, part: Part) -> bool:
+    """Whether the cluster's history is detailed enough for a node with an empty disk to date this part."""
+    if was_replaced_whole(own.base, key, whole_fingerprint(key, own.values)):
+        return False
+    return part != Part.PASSWORDS or bool(former(own.base, rival(key))) or not version_of(own.base, key)
+
+
+def after_upgrade(
+    content: Content, key: Key, dates: PartDates, known: tuple[int, bool] | None, *, is_file_old: bool
+) -> PartDates:
+    """Corrects the dates at the first start after release 1.0, which may have `known` the value's date."""
+    if known is not None:
+        version, is_certain = known[0] or OUTDATED, known[1]
+    elif rival(key)[0] == Kind.USER:
+        # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
+        version, is_certain = OUTDATED, True
+    elif is_file_old and not is_listed(content, version_of(content, key)):
+        # Any save makes the shared file newer, as when the first upgraded node lists its edit. So another
+        # member may still find that this value is an edit.
+        version, is_certain = OUTDATED, False
+    else:
+        return dates
+    return {part: Dated(each.fingerprints, version, is_certain) for part, each in dates.items()}
+
+
+def after_acl_load(written: PartDates, stated: Fingerprints | None, version: int) -> PartDates:
+    """Returns the dates of a user that ACL LOAD has read. For that command, a removed line is an edit too."""
+    if stated is not None:
+        return {part: written[part]._replace(needs_acl_load=False) for part in stated}
+    removal = written.get(Part.ABSENT)
+    if removal is None or removal.version != version:
+        return {}
+    return {Part.ABSENT: removal._replace(is_certain=True)}
