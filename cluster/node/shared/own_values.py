@@ -104,12 +104,13 @@ def directive_values(options: ServerOptions) -> dict[Key, bytes]:
 
 def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
     """An empty password is left out: it is a template's placeholder, and must not open a cluster."""
-    return {
-        key: fingerprints(key, value)
-        for key, value in directive_values(options).items()
-        if ((name := key[1].decode()) in options.given or options.is_external(name))
-        and (value or not DIRECTIVES[name].secret)
-    }
+    found: dict[Key, Fingerprints] = {}
+    for name, option in DIRECTIVES.items():
+        if option.shared and (name in options.given or options.is_external(name)):
+            key, value = (Kind.DIRECTIVE, name.encode()), directive_value(options, name)
+            if value or not option.secret:
+                found[key] = fingerprints(key, value)
+    return found
 
 
 @lru_cache(maxsize=1)
