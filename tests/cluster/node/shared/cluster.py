@@ -29,12 +29,15 @@ class Sharing(Unsharded):
     def __init__(self, count=3, **settings):
         super().__init__(count, standalone_port=str(STANDALONE), **settings)
 
+    def open_client(self, host, port):
+        return Client(self, host, port)
+
     def standalone(self):
         """Returns a relayed client."""
-        return Client(self, next(host for host in self.alive() if host is not self.owner()))
+        return self.open_client(next(host for host in self.alive() if host is not self.owner()), STANDALONE)
 
     def direct(self, host):
-        return Client(self, host, OWN_PORT)
+        return self.open_client(host, OWN_PORT)
 
     def share(self, *args):
         return self.direct(self.owner()).call("CLUSTER", "SHARED", *args)
@@ -49,10 +52,13 @@ class Sharing(Unsharded):
             host.crash()
             if wipes:
                 host.disk.contents.clear()
-            self.restart(host)
-            self.settle()
-            self.until(lambda host=host: host in self.voters() and None not in self.voters(), 60_000)
-            self.until(lambda host=host: not why_not_ready(host.node.server), 1000)
+            self.rejoin(host)
+
+    def rejoin(self, host):
+        self.restart(host)
+        self.settle()
+        self.until(lambda: host in self.voters() and None not in self.voters(), 60_000)
+        self.until(lambda: not why_not_ready(host.node.server), 1000)
 
     def use_acl_file(self, text):
         for host in self.hosts:

@@ -7,7 +7,7 @@ from starling.cluster.node.engine_host import ProcessInfo
 from starling.cluster.node.server import ServerNode
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import OWN_PORT, Sharing, user
-from tests.cluster.node.standalone.test_port import STANDALONE, Client
+from tests.cluster.node.standalone.test_port import STANDALONE
 
 CONF, ACL = "redis.conf", "users.acl"
 _QUICK = {"cluster_node_timeout": "1000", "cluster_replace_after_ms": "1000"}
@@ -15,8 +15,11 @@ _LOGIN = {"masteruser": "admin", "masterauth": "any", "cluster_secret": "s" * 16
 ADMIN = "user admin on nopass ~* +@all"
 
 
-class Configured(Sharing):
-    """Nodes without files get `template`. Commands run as a user that no test changes."""
+class Operator:
+    """Edits files, sends commands and restarts nodes, for `Configured` and `Detached`.
+
+    Nodes without files get `template`. Commands run as a user that no test changes.
+    """
 
     def __init__(self, *lines, acl=None, files=None, flags=(), environment=None, **settings):
         self.flags, self.environment = flags, environment or {}
@@ -26,7 +29,9 @@ class Configured(Sharing):
         self._lines = (*lines, ADMIN if acl is None else f"aclfile {ACL}", "")
         super().__init__(**_QUICK | _LOGIN | settings)
 
-    def new_node(self, host):
+    def load(self, host):
+        """Returns the options and the process information with which a node starts."""
+
         def read(path):
             return bytes(host.disk.contents[str(path)]).decode()
 
@@ -38,10 +43,10 @@ class Configured(Sharing):
         config_file.load(options, read(CONF), read, lambda _folder: None, arguments=line.lines)
         load_secrets(options, self.environment, read)
         sources = ConfigSources(options, line, "", dict(self.environment), read)
-        return ServerNode(host.world, options, process=ProcessInfo(config_path=CONF, sources=sources))
+        return options, ProcessInfo(config_path=CONF, sources=sources)
 
     def admin(self, host, port=OWN_PORT):
-        client = Client(self, host, port)
+        client = self.open_client(host, port)
         assert client.call("AUTH", "admin", "any") == b"OK"
         return client
 
@@ -70,7 +75,7 @@ class Configured(Sharing):
     def stop(self, host, how):
         """`how` is "clean", "crash", or "blank" for a node that keeps only its configuration."""
         if how == "clean":
-            self.admin(host).call("SHUTDOWN", "NOW")
+            self.shut_down(host)
         host.crash()
         if how == "blank":
             for name in set(host.disk.contents) - set(self.template):
@@ -87,3 +92,23 @@ class Configured(Sharing):
         """Returns, for each node, which of the passwords A to E the user has."""
         users = [user(host, name) for host in self.alive()]
         return ["".join(p for p in "ABCDE" if each and each.accepts_password(p.encode())) for each in users]
+
+
+class Configured(Operator, Sharing):
+    def new_node(self, host):
+        options, process = self.load(host)
+        return ServerNode(host.world, options, process=process)
+
+    def shut_down(self, host):
+        self.admin(host).call("SHUTDOWN", "NOW")
+
+    def promote(self, host):
+        self.do("CLUSTER FAILOVER", host)
+        self.until(lambda: host.node.core.me.owned, 10_000)
+        self.settle()
+
+    def admits(self, host):
+        """Starts a blank node, and returns whether it can join."""
+        host.start()
+        self.run(5000)
+        return bool(host.node.core.members.others)

@@ -10,21 +10,22 @@ from starling.cluster.server.shared.entries import user_value
 from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.cluster.node.shared.detached import also_on_a_cluster
 from tests.cluster.node.standalone.test_port import STANDALONE
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.slow  # Each test is quick, but together they take over 5 s.
 
 SOURCES = ("line", "file", "flag", "variable", "user")
 
 
-def with_password(source):
+def with_password(configured, source):
     """Returns a cluster with the password A, and a function that writes another where that came from."""
     cluster = {
-        "line": lambda: Configured("requirepass A"),
-        "file": lambda: Configured("requirepass-file pw", files={"pw": "A"}, acl=["user app on"]),
-        "flag": lambda: Configured(flags=["--requirepass", "A"]),
-        "variable": lambda: Configured(environment={"STARLING_REQUIREPASS": "A"}),
-        "user": lambda: Configured(acl=["user default on >A +@all"]),
+        "line": lambda: configured("requirepass A"),
+        "file": lambda: configured("requirepass-file pw", files={"pw": "A"}, acl=["user app on"]),
+        "flag": lambda: configured(flags=["--requirepass", "A"]),
+        "variable": lambda: configured(environment={"STARLING_REQUIREPASS": "A"}),
+        "user": lambda: configured(acl=["user default on >A +@all"]),
     }[source]()
     return cluster, {
         "line": lambda new: cluster.edit("requirepass ", new),
@@ -37,8 +38,8 @@ def with_password(source):
 
 @pytest.mark.parametrize("how", ["crash", "blank"])
 @pytest.mark.parametrize("source", SOURCES)
-def test_a_password_that_was_written_down_and_then_retired_stays_retired(source, how):
-    cluster, write = with_password(source)
+def test_a_password_that_was_written_down_and_then_retired_stays_retired(configured, source, how):
+    cluster, write = with_password(configured, source)
     cluster.rotate("B")
     write("B")
     cluster.rotate("C")
@@ -51,8 +52,8 @@ def test_a_password_that_was_written_down_and_then_retired_stays_retired(source,
 
 
 @pytest.mark.parametrize("source", SOURCES)
-def test_an_edit_can_be_rolled_back(source):
-    cluster, write = with_password(source)
+def test_an_edit_can_be_rolled_back(configured, source):
+    cluster, write = with_password(configured, source)
     cluster.rotate("B")
     for password in "CB":
         write(password)
@@ -61,8 +62,9 @@ def test_an_edit_can_be_rolled_back(source):
 
 
 @pytest.mark.parametrize(("how", "valid"), [("clean", "B"), ("crash", "C")])
-def test_a_retired_password_returns_only_if_the_node_has_seen_the_edit(how, valid):
-    cluster, write = with_password("line")
+@also_on_a_cluster
+def test_a_retired_password_returns_only_if_the_node_has_seen_the_edit(configured, how, valid):
+    cluster, write = with_password(configured, "line")
     cluster.rotate("B")
     cluster.rotate("C")
     write("B")
@@ -70,8 +72,8 @@ def test_a_retired_password_returns_only_if_the_node_has_seen_the_edit(how, vali
     assert cluster.valid() == [valid] * 3
 
 
-def test_the_edit_of_one_line_does_not_renew_another():
-    cluster = Configured("timeout 100", "hz 11")
+def test_the_edit_of_one_line_does_not_renew_another(configured):
+    cluster = configured("timeout 100", "hz 11")
     cluster.do("CONFIG SET timeout 200 hz 12")
     cluster.edit("timeout ", "300")
     cluster.do("CONFIG SET timeout 400 hz 13")
@@ -81,8 +83,8 @@ def test_the_edit_of_one_line_does_not_renew_another():
 
 
 @pytest.mark.parametrize("written", "BC")
-def test_the_user_line_of_a_rewrite_does_not_outlast_a_rotation(written):
-    cluster, write = with_password("line")
+def test_the_user_line_of_a_rewrite_does_not_outlast_a_rotation(configured, written):
+    cluster, write = with_password(configured, "line")
     for host in cluster.hosts:
         cluster.do("CONFIG REWRITE", host)
     cluster.rotate("B")
@@ -91,8 +93,8 @@ def test_the_user_line_of_a_rewrite_does_not_outlast_a_rotation(written):
     assert cluster.valid() == [written] * 3
 
 
-def test_a_rewrite_does_not_put_the_retired_password_back_into_the_file():
-    cluster, write = with_password("line")
+def test_a_rewrite_does_not_put_the_retired_password_back_into_the_file(configured):
+    cluster, write = with_password(configured, "line")
     cluster.rotate("B")
     write("B")
     cluster.do("CONFIG REWRITE", cluster.replica)
@@ -100,9 +102,9 @@ def test_a_rewrite_does_not_put_the_retired_password_back_into_the_file():
 
 
 @pytest.mark.parametrize("is_standalone", [False, True])
-def test_acl_load_changes_only_what_was_edited(is_standalone):
+def test_acl_load_changes_only_what_was_edited(configured, is_standalone):
     lines = ["user app on >A +get", "user gone on >A", "user removed on >A"]
-    cluster = Configured("requirepass-file pw", files={"pw": "A"}, acl=lines)
+    cluster = configured("requirepass-file pw", files={"pw": "A"}, acl=lines)
     cluster.rotate("B")
     cluster.edit("", "B", "pw")
     for request in (
@@ -129,8 +131,8 @@ def test_acl_load_changes_only_what_was_edited(is_standalone):
 
 
 @pytest.mark.parametrize("source", SOURCES)
-def test_unsetting_requirepass_keeps_the_valid_password(source):
-    cluster, _ = with_password(source)
+def test_unsetting_requirepass_keeps_the_valid_password(configured, source):
+    cluster, _ = with_password(configured, source)
     cluster.rotate("B")
     cluster.do("CLUSTER SHARED CONFIG UNSET requirepass", cluster.replica)
     assert cluster.valid() == ["B"] * 3
@@ -148,8 +150,8 @@ def slow_down_threads(world, delay_ms):
 
 
 @pytest.mark.parametrize("read_ms", [0, 400, 5000])
-def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line(read_ms):
-    cluster = Configured("hz 11")
+def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line(configured, read_ms):
+    cluster = configured("hz 11")
     cluster.do("CONFIG SET hz 12 timeout 100")
     cluster.do("ACL SETUSER app on >A")
     for host in cluster.hosts:
@@ -161,8 +163,9 @@ def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line(read_ms):
         assert {*cluster.values("hz"), *cluster.values("timeout"), *cluster.valid("app")} == {"11", "0", ""}
 
 
-def test_a_template_that_replaces_a_saved_file_at_each_start_is_no_edit():
-    cluster = Configured("hz 11", "user app on >A")
+@also_on_a_cluster
+def test_a_template_that_replaces_a_saved_file_at_each_start_is_no_edit(configured):
+    cluster = configured("hz 11", "user app on >A")
     for request in ("CONFIG SET hz 12", "ACL SETUSER app resetpass >B", "ACL SETUSER new on >B"):
         cluster.do(request)
     for host in cluster.hosts:
@@ -174,8 +177,8 @@ def test_a_template_that_replaces_a_saved_file_at_each_start_is_no_edit():
 
 
 @pytest.mark.parametrize("text", [b"", b"typo 1", b"user app +typo"])
-def test_a_file_that_is_broken_for_a_while_is_no_edit(text):
-    cluster, _ = with_password("line")
+def test_a_file_that_is_broken_for_a_while_is_no_edit(configured, text):
+    cluster, _ = with_password(configured, "line")
     files = cluster.replica.disk.contents
     files[CONF], whole = text, bytes(files[CONF])
     cluster.rotate("B")
@@ -184,8 +187,8 @@ def test_a_file_that_is_broken_for_a_while_is_no_edit(text):
     assert cluster.valid() == ["B"] * 3
 
 
-def test_an_edit_survives_that_the_one_before_it_becomes_shared():
-    cluster = Configured("hz 11")
+def test_an_edit_survives_that_the_one_before_it_becomes_shared(configured):
+    cluster = configured("hz 11")
     cluster.do("CONFIG SET hz 12")
     for host in cluster.hosts:
         cluster.edit("hz ", "13", hosts=[host])
@@ -198,8 +201,8 @@ def test_an_edit_survives_that_the_one_before_it_becomes_shared():
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_config_management_that_undoes_a_save_makes_no_edit(restarts):
-    cluster = Configured("hz 11", acl=["user app on >A", "user gone on >A"])
+def test_config_management_that_undoes_a_save_makes_no_edit(configured, restarts):
+    cluster = configured("hz 11", acl=["user app on >A", "user gone on >A"])
     for request in ("CONFIG SET hz 12", "ACL SETUSER app resetpass >B", "ACL DELUSER gone"):
         cluster.do(request)
     for host in cluster.hosts:
@@ -215,8 +218,8 @@ def test_config_management_that_undoes_a_save_makes_no_edit(restarts):
 
 
 @pytest.mark.parametrize("line", ["", "requirepass A"])
-def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(line):
-    cluster = Configured(line)
+def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(configured, line):
+    cluster = configured(line)
     cluster.do("CONFIG REWRITE")
     cluster.edit("requirepass ", "B")
     cluster.roll()
@@ -225,8 +228,8 @@ def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(line)
 
 @pytest.mark.parametrize("how", ["crash", "blank"])
 @pytest.mark.parametrize("edited", ["CB", "BC", "DC"])
-def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(edited, how):
-    cluster = Configured("requirepass A", "user default on >A +@all")
+def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(configured, edited, how):
+    cluster = configured("requirepass A", "user default on >A +@all")
     cluster.rotate("B")
     for directive, line in ("BB", edited):
         cluster.edit("requirepass ", directive)
@@ -238,8 +241,8 @@ def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(edit
     assert (cluster.valid(), shared.content.version) == (["C"] * 3, version)
 
 
-def test_an_old_template_does_not_undo_a_rotation_that_the_files_had():
-    cluster = Configured("requirepass A", acl=["user app on >A +get"])
+def test_an_old_template_does_not_undo_a_rotation_that_the_files_had(configured):
+    cluster = configured("requirepass A", acl=["user app on >A +get"])
     cluster.rotate("B")
     cluster.edit("requirepass ", "B")
     for rules in ("off -get", "+ping"):
@@ -255,8 +258,8 @@ def test_an_old_template_does_not_undo_a_rotation_that_the_files_had():
 
 
 @pytest.mark.parametrize("saves", [False, True])
-def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(saves):
-    cluster = Configured(acl=[])
+def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(configured, saves):
+    cluster = configured(acl=[])
     cluster.do("ACL SETUSER app on >A")
     for host in cluster.hosts:
         for request in ("ACL SETUSER app resetpass >B", "ACL SAVE")[: 1 + saves]:
@@ -267,8 +270,8 @@ def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(saves):
     assert differences(cluster.replica).get("app") == ("overridden" if saves else "local")
 
 
-def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart():
-    cluster = Configured(acl=["user app on >A"])
+def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart(configured):
+    cluster = configured(acl=["user app on >A"])
     cluster.do("ACL SETUSER app +get")
     cluster.edit("user app ", None, ACL)
     cluster.roll("crash")
@@ -276,8 +279,8 @@ def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart():
     assert cluster.valid("app") == [""] * 3
 
 
-def test_setting_a_value_again_replaces_an_edit_that_is_not_loaded_yet():
-    cluster = Configured()
+def test_setting_a_value_again_replaces_an_edit_that_is_not_loaded_yet(configured):
+    cluster = configured()
     cluster.do("CONFIG SET hz 12")
     cluster.edit("hz ", "13")
     cluster.do("CONFIG SET hz 12")
@@ -285,16 +288,16 @@ def test_setting_a_value_again_replaces_an_edit_that_is_not_loaded_yet():
     assert cluster.values("hz") == ["12"] * 3
 
 
-def test_a_setuser_that_changes_nothing_leaves_an_edit_for_acl_load():
-    cluster = Configured(acl=["user app on >A"])
+def test_a_setuser_that_changes_nothing_leaves_an_edit_for_acl_load(configured):
+    cluster = configured(acl=["user app on >A"])
     cluster.edit("user app ", "on >B", ACL)
     for request in ("SETUSER app on", "SETUSER app on", "LOAD"):
         cluster.do(f"ACL {request}")
     assert cluster.valid("app") == ["B"] * 3
 
 
-def test_a_user_that_is_created_again_has_none_of_its_retired_passwords():
-    cluster = Configured(flags=["--user", "app", "on", ">A"])
+def test_a_user_that_is_created_again_has_none_of_its_retired_passwords(configured):
+    cluster = configured(flags=["--user", "app", "on", ">A"])
     for request in ("SETUSER app resetpass >B", "DELUSER app", "SETUSER app on >C"):
         cluster.do(f"ACL {request}")
     cluster.flags[-1] = ">B"
@@ -302,8 +305,8 @@ def test_a_user_that_is_created_again_has_none_of_its_retired_passwords():
     assert cluster.valid("app") == ["C"] * 3
 
 
-def test_each_template_that_a_save_has_overwritten_is_recognized():
-    cluster = Configured(acl=["user app on >A +get", "user ops off"])
+def test_each_template_that_a_save_has_overwritten_is_recognized(configured):
+    cluster = configured(acl=["user app on >A +get", "user ops off"])
     for password, in_template in ("BB", "CB"):
         cluster.do(f"ACL SETUSER app resetpass >{password} -get")
         for host in cluster.hosts:
@@ -321,8 +324,8 @@ def test_each_template_that_a_save_has_overwritten_is_recognized():
 
 
 @pytest.mark.parametrize("saves", [False, True])
-def test_setting_the_same_password_again_replaces_a_local_one(saves):
-    cluster = Configured(acl=[])
+def test_setting_the_same_password_again_replaces_a_local_one(configured, saves):
+    cluster = configured(acl=[])
     cluster.do("ACL SETUSER app on >A")
     for rules in ("reset on >A +get", "reset on >A +get", "resetpass >A +set"):
         for request in ("ACL SETUSER app >C", "ACL SAVE")[: 1 + saves]:
@@ -331,8 +334,8 @@ def test_setting_the_same_password_again_replaces_a_local_one(saves):
         assert cluster.valid("app") == ["A"] * 3
 
 
-def test_blank_nodes_take_an_edit_after_a_change_that_replaced_nothing():
-    cluster, write = with_password("variable")
+def test_blank_nodes_take_an_edit_after_a_change_that_replaced_nothing(configured):
+    cluster, write = with_password(configured, "variable")
     cluster.do("CONFIG SET requirepass A")
     write("B")
     cluster.roll("blank")
@@ -340,8 +343,8 @@ def test_blank_nodes_take_an_edit_after_a_change_that_replaced_nothing():
 
 
 @pytest.mark.parametrize("source", ["line", "user"])
-def test_nodes_that_cannot_date_an_edit_follow_one_that_can(source):
-    cluster, write = with_password(source)
+def test_nodes_that_cannot_date_an_edit_follow_one_that_can(configured, source):
+    cluster, write = with_password(configured, source)
     cluster.rotate("B")
     cluster.rotate("C")
     write("B")
@@ -351,8 +354,8 @@ def test_nodes_that_cannot_date_an_edit_follow_one_that_can(source):
     cluster.until(lambda: cluster.valid() == ["B"] * 3, 10_000)
 
 
-def test_a_record_that_could_not_be_written_makes_no_saved_value_an_edit():
-    cluster = Configured()
+def test_a_record_that_could_not_be_written_makes_no_saved_value_an_edit(configured):
+    cluster = configured()
     cluster.do("CONFIG SET hz 12")
     cluster.do("ACL SETUSER app on +get")
     host = cluster.replica
@@ -365,8 +368,9 @@ def test_a_record_that_could_not_be_written_makes_no_saved_value_an_edit():
     assert (host.node.options.hz, user(host, "app").enabled) == (13, False)
 
 
-def test_acl_load_takes_back_a_saved_login_but_restores_none():
-    cluster = Configured(acl=["user app on >A", "user ops off >A"])
+@also_on_a_cluster
+def test_acl_load_takes_back_a_saved_login_but_restores_none(configured):
+    cluster = configured(acl=["user app on >A", "user ops off >A"])
     cluster.edit("user late ", "on >A", ACL)
     template = cluster.primary.disk.contents[ACL]
     for request in ("SETUSER app >B", "SETUSER ops on", "SETUSER late on >A", "DELUSER late", "SAVE"):
@@ -377,8 +381,8 @@ def test_acl_load_takes_back_a_saved_login_but_restores_none():
     assert [cluster.valid(name) for name in ("app", "ops", "late")] == [["A"] * 3, [""] * 3, [""] * 3]
 
 
-def test_an_old_template_rolls_back_only_what_an_edit_has_changed():
-    cluster = Configured("user app on >A +get")
+def test_an_old_template_rolls_back_only_what_an_edit_has_changed(configured):
+    cluster = configured("user app on >A +get")
     cluster.do("ACL SETUSER app off resetpass >B")
     cluster.edit("user app ", "off >B +set")
     cluster.roll()
@@ -391,8 +395,8 @@ def test_an_old_template_rolls_back_only_what_an_edit_has_changed():
     assert cluster.valid("app") == ["B"] * 3
 
 
-def test_channels_that_a_user_has_by_default_can_be_revoked():
-    cluster = Configured("acl-pubsub-default allchannels", acl=["user edited on"])
+def test_channels_that_a_user_has_by_default_can_be_revoked(configured):
+    cluster = configured("acl-pubsub-default allchannels", acl=["user edited on"])
     cluster.edit("user app ", "on", ACL)
     for host in cluster.hosts:
         cluster.do("ACL LOAD", host)
@@ -404,8 +408,8 @@ def test_channels_that_a_user_has_by_default_can_be_revoked():
         assert all(b"resetchannels" in b" ".join(user(host, name).rules()) for host in cluster.hosts)
 
 
-def test_a_blank_node_follows_a_rollback_of_permissions_without_the_retired_password():
-    cluster = Configured("user app on >A +get")
+def test_a_blank_node_follows_a_rollback_of_permissions_without_the_retired_password(configured):
+    cluster = configured("user app on >A +get")
     cluster.do("ACL SETUSER app resetpass >B")
     cluster.edit("user app ", "on >A +set")
     cluster.roll()
@@ -417,8 +421,8 @@ def test_a_blank_node_follows_a_rollback_of_permissions_without_the_retired_pass
     assert cluster.valid("app") == ["B"] * 3
 
 
-def test_a_change_of_permissions_retires_no_password():
-    cluster, write = with_password("variable")
+def test_a_change_of_permissions_retires_no_password(configured):
+    cluster, write = with_password(configured, "variable")
     cluster.do("ACL SETUSER default -keys")
     for host in cluster.hosts:
         cluster.do("CONFIG SET requirepass C", host)
@@ -428,8 +432,8 @@ def test_a_change_of_permissions_retires_no_password():
     assert cluster.valid() == ["C"] * 3
 
 
-def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_others():
-    cluster, write = with_password("line")
+def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_others(configured):
+    cluster, write = with_password(configured, "line")
     cluster.rotate("B")
     cluster.replica.crash()
     cluster.rotate("C")
@@ -440,8 +444,8 @@ def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_othe
     assert cluster.valid() == ["D"] * 3
 
 
-def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_has_loaded():
-    cluster = Configured(acl=["user app on >A"])
+def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_has_loaded(configured):
+    cluster = configured(acl=["user app on >A"])
     cluster.edit("user app ", "on >B", ACL)
     cluster.do("ACL LOAD", cluster.replica)
     cluster.do("ACL SETUSER app +get")
@@ -451,8 +455,8 @@ def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_h
 
 
 @pytest.mark.parametrize("source", ["line", "flag", "variable"])
-def test_a_rewrite_keeps_a_local_password_that_was_never_shared(source):
-    cluster, _ = with_password(source)
+def test_a_rewrite_keeps_a_local_password_that_was_never_shared(configured, source):
+    cluster, _ = with_password(configured, source)
     host = cluster.replica
     for request in ("CONFIG SET requirepass B", "CONFIG REWRITE"):
         cluster.do(request, host)
@@ -487,20 +491,27 @@ def test_blank_nodes_rejoin_over_an_open_bus_with_the_password_in_the_files_of_t
     assert [host.node.server.stored_count() for host in cluster.hosts] == [1] * 3
 
 
-def test_a_retired_password_in_the_files_of_the_members_admits_no_node():
-    cluster = Configured("requirepass A", cluster_secret="")
+def test_a_new_password_in_the_files_of_the_members_admits_a_node(configured):
+    cluster = configured("requirepass A", cluster_secret="")
+    cluster.rotate("B")
+    cluster.edit("requirepass ", "C")
+    cluster.stop(cluster.replica, "blank")
+    assert cluster.admits(cluster.replica)
+
+
+@also_on_a_cluster
+def test_a_retired_password_in_the_files_of_the_members_admits_no_node(configured):
+    cluster = configured("requirepass A", cluster_secret="")
     cluster.rotate("B")
     cluster.edit("requirepass ", "B")
     cluster.rotate("C")
     cluster.stop(host := cluster.replica, "blank")
-    host.start()
-    cluster.run(5000)
-    assert not host.node.core.members.others
+    assert not cluster.admits(host)
 
 
 @pytest.mark.parametrize("is_written", [False, True])
-def test_a_shared_change_builds_on_a_command_that_ran_on_each_node(is_written):
-    cluster = Configured("requirepass A")
+def test_a_shared_change_builds_on_a_command_that_ran_on_each_node(configured, is_written):
+    cluster = configured("requirepass A")
     cluster.do("CONFIG SET requirepass B")
     for host in cluster.hosts:
         cluster.do("CONFIG SET requirepass C", host)
@@ -514,8 +525,8 @@ def test_a_shared_change_builds_on_a_command_that_ran_on_each_node(is_written):
 
 @pytest.mark.parametrize("request_", ["ACL SETUSER default >D", "CONFIG SET requirepass D"])
 @pytest.mark.parametrize("on_author", [False, True])
-def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on_author):
-    cluster = Configured("requirepass A")
+def test_a_new_password_keeps_a_permission_that_was_revoked_locally(configured, request_, on_author):
+    cluster = configured("requirepass A")
     cluster.do("CONFIG SET requirepass B")
     host = cluster.owner() if on_author else cluster.replica
     cluster.do("ACL SETUSER default -flushall", host)
@@ -535,8 +546,10 @@ def test_a_new_password_keeps_a_permission_that_was_revoked_locally(request_, on
     ],
 )
 @pytest.mark.parametrize("is_transaction", [False, True])
-def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(local, shared, valid, is_transaction):
-    cluster = Configured()
+def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(
+    configured, local, shared, valid, is_transaction
+):
+    cluster = configured()
     cluster.do("ACL SETUSER u on >A >B +get")
     cluster.do(f"ACL {local}", cluster.owner())
     requests = [["ACL", "SETUSER", "u", *each.split()] for each in shared]
@@ -551,8 +564,8 @@ def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(local, sha
 @pytest.mark.parametrize(
     ("shared", "valid"), [("SETUSER u resetpass >A", "AC"), ("DELUSER u", "C"), ("SETUSER u +get", "BC")]
 )
-def test_a_change_that_waits_for_another_takes_the_login_that_remains(shared, valid):
-    cluster = Configured()
+def test_a_change_that_waits_for_another_takes_the_login_that_remains(configured, shared, valid):
+    cluster = configured()
     cluster.do("ACL SETUSER u on >A")
     if shared == "DELUSER u":
         cluster.do("ACL DELUSER u")
@@ -564,8 +577,9 @@ def test_a_change_that_waits_for_another_takes_the_login_that_remains(shared, va
     assert cluster.valid("u") == [valid] * 3
 
 
-def test_a_transaction_that_waits_for_another_change_applies_its_rules_once():
-    cluster = Configured()
+@also_on_a_cluster
+def test_a_transaction_that_waits_for_another_change_applies_its_rules_once(configured):
+    cluster = configured()
     cluster.do("ACL SETUSER u on >A")
     first, second = (cluster.admin(cluster.owner(), STANDALONE) for _ in range(2))
     first.send("ACL", "SETUSER", "u", "+get")
@@ -575,8 +589,8 @@ def test_a_transaction_that_waits_for_another_change_applies_its_rules_once():
 
 
 @pytest.mark.parametrize("is_saved", [False, True])
-def test_no_local_part_outlasts_a_shared_change_while_a_member_runs_1_0(is_saved):
-    cluster = Configured(acl=[])
+def test_no_local_part_outlasts_a_shared_change_while_a_member_runs_1_0(configured, is_saved):
+    cluster = configured(acl=[])
     cluster.do("ACL SETUSER u on >A")
     cluster.do("ACL SETUSER u >B", cluster.replica)
     if is_saved:
@@ -587,8 +601,8 @@ def test_no_local_part_outlasts_a_shared_change_while_a_member_runs_1_0(is_saved
 
 
 @pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
-def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down(lines):
-    cluster = Configured(acl=lines)
+def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_down(configured, lines):
+    cluster = configured(acl=lines)
     cluster.do("ACL SETUSER job off")
     cluster.do("ACL SETUSER job on")
     for host in cluster.hosts:
@@ -600,9 +614,11 @@ def test_a_user_that_was_disabled_before_can_be_disabled_while_the_nodes_are_dow
 
 
 @pytest.mark.parametrize("how", ["load", "crash", "blank"])
-def test_a_deleted_user_of_the_files_stays_deleted_after_its_tombstone_is_dropped(how, monkeypatch):
+def test_a_deleted_user_of_the_files_stays_deleted_after_its_tombstone_is_dropped(
+    configured, how, monkeypatch
+):
     monkeypatch.setattr(shared_content, "TOMBSTONE_BYTES_MAX", 200)
-    cluster = Configured(acl=["user old on >A +@all"])
+    cluster = configured(acl=["user old on >A +@all"])
     for name in ("old", *(f"temporary-{number}" for number in range(10))):
         cluster.do(f"ACL SETUSER {name} on")
         cluster.do(f"ACL DELUSER {name}")
@@ -617,8 +633,8 @@ def test_a_deleted_user_of_the_files_stays_deleted_after_its_tombstone_is_droppe
     assert cluster.valid("old") == ["B"] * 3
 
 
-def test_an_edit_under_1_0_applies_if_only_some_members_can_date_it(monkeypatch):
-    cluster = Configured("timeout 1")
+def test_an_edit_under_1_0_applies_if_only_some_members_can_date_it(configured, monkeypatch):
+    cluster = configured("timeout 1")
     cluster.do("CONFIG SET timeout 2")
     cluster.edit("timeout ", "3")
     for host in cluster.hosts:

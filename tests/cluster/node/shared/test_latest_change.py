@@ -1,7 +1,7 @@
 """Mixes an operator's habits at random, and checks that the latest deliberate change wins.
 
 For a long search, set STARLING_SEQUENCES=5000 and any STARLING_SEED, and pass `-k long_search --timeout 0`.
-It has a test for each batch of 500 sequences.
+It has a test for each batch of 500 sequences, with and without a simulated cluster.
 """
 
 import os
@@ -10,10 +10,11 @@ from functools import cache
 import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import initialize, invariant, rule
+from hypothesis.stateful import initialize, invariant, rule, run_state_machine_as_test
 
 from tests.cluster.node.shared.cluster import differences, user
-from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.cluster.node.shared.configured import ACL, CONF
+from tests.cluster.node.shared.detached import Detached
 from tests.cluster.node.shared.sequences import Recordable, draw, failures, step
 
 pytestmark = pytest.mark.slow
@@ -56,12 +57,16 @@ class Oracle:
 
 
 class Habits(Recordable):
+    def __init__(self, recording=None, configured=Detached):
+        super().__init__(recording)
+        self.configured = configured
+
     @initialize(has_acl_file=st.booleans(), has_password_file=st.booleans(), first=firsts)
     @step
     def start(self, has_acl_file, has_password_file, first="default"):
         self.has_acl_file, self.has_password_file = has_acl_file, has_password_file
         users = [f"user app on >{FIRST} ~{FIRST}"]
-        self.cluster = Configured(
+        self.cluster = self.configured(
             f"timeout {FIRST}",
             "requirepass-file pw" if has_password_file else f"requirepass {FIRST}",
             *([] if has_acl_file else users),
@@ -222,9 +227,7 @@ class Habits(Recordable):
         )
 
     def promote(self, node):
-        self.cluster.do("CLUSTER FAILOVER", host := self.cluster.hosts[node])
-        self.cluster.until(lambda: host.node.core.me.owned, 10_000)
-        self.cluster.settle()
+        self.cluster.promote(self.cluster.hosts[node])
 
     def outage(self, node):
         self.cluster.hosts[node].crash()
@@ -236,8 +239,7 @@ class Habits(Recordable):
         assert not self.wrong(), (name, args, self.wrong())
 
 
-TestHabits = Habits.TestCase
-TestHabits.settings = settings(
+Habits.TestCase.settings = settings(
     max_examples=30,
     stateful_step_count=8,
     suppress_health_check=list(HealthCheck),
@@ -246,15 +248,19 @@ TestHabits.settings = settings(
 )
 
 
+def test_habits(configured):
+    run_state_machine_as_test(lambda: Habits(configured=configured), settings=Habits.TestCase.settings)
+
+
 @cache
 def drawn():
     return draw(Habits, SEQUENCES, int(os.environ.get("STARLING_SEED", "0")))
 
 
 @pytest.mark.parametrize("first", range(0, SEQUENCES, BATCH))
-def test_long_search(first):
-    play("restart 1 clean")  # Fills the caches that each child would otherwise fill again.
-    found = failures(drawn()[first : first + BATCH], Habits().run)
+def test_long_search(configured, first):
+    play(configured, "restart 1 clean")  # Fills the caches that each child would otherwise fill again.
+    found = failures(drawn()[first : first + BATCH], Habits(configured=configured).run)
     assert not found, "\n".join(found)
 
 
@@ -269,9 +275,9 @@ def test_the_long_search_keeps_sequences_apart_and_reports_each_failure():
     assert [each.splitlines()[0] for each in found] == ["a, b, b", "a, c, a"]
 
 
-def play(steps):
+def play(configured, steps):
     """Runs steps as the long search reports them. Node 0 is the first primary."""
-    habits, words = Habits(), {"None": None, "True": True, "False": False}
+    habits, words = Habits(configured=configured), {"None": None, "True": True, "False": False}
     if not steps.startswith("start"):
         habits.start(has_acl_file=True, has_password_file=False)
     for each in steps.split(", "):
@@ -297,5 +303,5 @@ def play(steps):
         "restart 1 blank, promote 1, acl_load None",
     ],
 )
-def test_sequences_that_the_search_rarely_finds(steps):
-    play(steps)
+def test_sequences_that_the_search_rarely_finds(configured, steps):
+    play(configured, steps)

@@ -3,10 +3,8 @@
 import pytest
 
 from starling.tools.admin.client import as_dict
-from tests.cluster.node.shared.cluster import Sharing, differences, user
+from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.simulated import logged
-
-pytestmark = pytest.mark.slow
 
 GB = {count: str(count << 30) for count in range(1, 5)}
 
@@ -15,6 +13,7 @@ def shared(cluster, name):
     return cluster.owner().node.core.shared.content.get(0, name.encode()).value.decode()
 
 
+@pytest.mark.slow
 def test_a_shared_value_overrides_an_older_flag_and_says_so(cluster):
     cluster.share("CONFIG", "SET", "maxmemory", "2gb")
     cluster.restart_with(*cluster.hosts)
@@ -28,29 +27,29 @@ def test_a_shared_value_overrides_an_older_flag_and_says_so(cluster):
     assert cluster.values("maxmemory") == [GB[1]] * 3
 
 
-def test_a_local_change_lasts_until_the_value_is_shared_again(cluster):
-    cluster.share("CONFIG", "SET", "timeout", 70)
-    cluster.replica.call("CONFIG", "SET", "timeout", "80")
-    cluster.share("CONFIG", "SET", "hz", 20)
-    assert differences(cluster.replica) == {"timeout": "local"}
-    cluster.share("CONFIG", "SET", "timeout", 70)
-    assert cluster.values("timeout") == ["70"] * 3
+def test_a_local_change_lasts_until_the_value_is_shared_again(nodes):
+    nodes.share("CONFIG", "SET", "timeout", 70)
+    nodes.replica.call("CONFIG", "SET", "timeout", "80")
+    nodes.share("CONFIG", "SET", "hz", 20)
+    assert differences(nodes.replica) == {"timeout": "local"}
+    nodes.share("CONFIG", "SET", "timeout", 70)
+    assert nodes.values("timeout") == ["70"] * 3
 
 
-def test_an_edit_wins_on_its_node_until_the_value_is_shared_again(cluster):
-    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
-    cluster.restart_with(cluster.replica, cluster.replica, maxmemory="3gb")
-    cluster.run(3000)
-    assert sorted(cluster.values("maxmemory")) == [GB[2], GB[2], GB[3]]
-    assert differences(cluster.replica) == {"maxmemory": "edited"}
-    cluster.share("CONFIG", "SET", "maxmemory", "4gb")
-    cluster.restart_with(cluster.replica)
-    assert cluster.values("maxmemory") == [GB[4]] * 3
+def test_an_edit_wins_on_its_node_until_the_value_is_shared_again(nodes):
+    nodes.share("CONFIG", "SET", "maxmemory", "2gb")
+    nodes.restart_with(nodes.replica, nodes.replica, maxmemory="3gb")
+    nodes.run(3000)
+    assert sorted(nodes.values("maxmemory")) == [GB[2], GB[2], GB[3]]
+    assert differences(nodes.replica) == {"maxmemory": "edited"}
+    nodes.share("CONFIG", "SET", "maxmemory", "4gb")
+    nodes.restart_with(nodes.replica)
+    assert nodes.values("maxmemory") == [GB[4]] * 3
 
 
 @pytest.mark.parametrize("wipes", [False, True])
-def test_an_edit_on_all_members_becomes_the_shared_value(wipes):
-    cluster = Sharing(maxmemory="1gb", cluster_secret="s" * 16)
+def test_an_edit_on_all_members_becomes_the_shared_value(sharing, wipes):
+    cluster = sharing(maxmemory="1gb", cluster_secret="s" * 16)
     cluster.share("CONFIG", "SET", "maxmemory", "2gb", "requirepass", "old")
     cluster.restart_with(*cluster.hosts, wipes=wipes, maxmemory="3gb", requirepass="new")
     cluster.until(lambda: not any(map(differences, cluster.hosts)), 20_000)
@@ -58,31 +57,31 @@ def test_an_edit_on_all_members_becomes_the_shared_value(wipes):
     assert all(user(host, "default").accepts_password(b"new") for host in cluster.hosts)
 
 
-def test_a_rewritten_file_is_no_edit(cluster):
-    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
-    cluster.replica.node.engine_host.config_path = "redis.conf"
-    assert cluster.replica.call("CONFIG", "REWRITE") == b"OK"
-    assert f"maxmemory {GB[2]}".encode() in cluster.replica.disk.contents["redis.conf"]
-    cluster.share("CONFIG", "SET", "maxmemory", "3gb")
-    cluster.restart_with(cluster.replica, maxmemory="2gb")
-    assert cluster.values("maxmemory") == [GB[3]] * 3
+def test_a_rewritten_file_is_no_edit(nodes):
+    nodes.share("CONFIG", "SET", "maxmemory", "2gb")
+    nodes.replica.node.engine_host.config_path = "redis.conf"
+    assert nodes.replica.call("CONFIG", "REWRITE") == b"OK"
+    assert f"maxmemory {GB[2]}".encode() in nodes.replica.disk.contents["redis.conf"]
+    nodes.share("CONFIG", "SET", "maxmemory", "3gb")
+    nodes.restart_with(nodes.replica, maxmemory="2gb")
+    assert nodes.values("maxmemory") == [GB[3]] * 3
 
 
-def test_an_acl_file_changes_only_edited_users_and_revives_none(cluster):
-    cluster.use_acl_file(b"user gone on\nuser same on\nuser edited on\n")
+def test_an_acl_file_changes_only_edited_users_and_revives_none(nodes):
+    nodes.use_acl_file(b"user gone on\nuser same on\nuser edited on\n")
     for request in ("DELUSER gone", "SETUSER same off", "SETUSER edited off", "SETUSER added"):
-        cluster.share("ACL", *request.split())
-    host = cluster.replica
+        nodes.share("ACL", *request.split())
+    host = nodes.replica
     host.disk.contents["users.acl"] = b"user gone on +get\nuser same on\nuser edited on +get\n"
-    for load in (lambda: host.call("ACL", "LOAD"), lambda: cluster.restart_with(host)):
+    for load in (lambda: host.call("ACL", "LOAD"), lambda: nodes.restart_with(host)):
         load()
         assert host.call("ACL", "USERS") == [b"added", b"default", b"edited", b"same"]
         assert user(host, "edited").selectors[0].permits("get")
         assert not user(host, "edited").enabled and not user(host, "same").enabled
 
 
-def test_a_node_that_restarts_with_the_new_password_still_accepts_the_old_one():
-    cluster = Sharing(requirepass="old", masterauth="old")
+def test_a_node_that_restarts_with_the_new_password_still_accepts_the_old_one(sharing):
+    cluster = sharing(requirepass="old", masterauth="old")
     client = cluster.standalone()
     client.call("AUTH", "old")
     assert client.call("ACL", "SETUSER", "default", ">new") == b"OK"
@@ -90,16 +89,17 @@ def test_a_node_that_restarts_with_the_new_password_still_accepts_the_old_one():
     assert len(user(cluster.replica, "default").passwords) == 2
 
 
-def test_a_new_user_on_one_node_ends_a_lockout(cluster):
-    cluster.share("ACL", "SETUSER", "default", "off")
-    assert cluster.primary.call("PING").startswith(b"NOAUTH")
-    cluster.restart_with(cluster.replica, user="rescue on >pw +@all")
-    client = cluster.direct(cluster.replica)
+def test_a_new_user_on_one_node_ends_a_lockout(nodes):
+    nodes.share("ACL", "SETUSER", "default", "off")
+    assert nodes.primary.call("PING").startswith(b"NOAUTH")
+    nodes.restart_with(nodes.replica, user="rescue on >pw +@all")
+    client = nodes.direct(nodes.replica)
     client.call("AUTH", "rescue", "pw")
     assert client.call("CLUSTER", "SHARED", "ACL", "SETUSER", "default", "on") == b"OK"
-    assert cluster.primary.call("PING") == b"PONG"
+    assert nodes.primary.call("PING") == b"PONG"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("had_aof", [False, True])
 def test_a_restart_before_the_first_aof_is_complete_loads_the_snapshot(cluster, had_aof):
     for value in ("yes", "no") * had_aof:
@@ -117,25 +117,25 @@ def test_a_restart_before_the_first_aof_is_complete_loads_the_snapshot(cluster, 
         cluster.write()
 
 
-def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(cluster):
-    cluster.use_acl_file(b"user app on\n")
-    cluster.share("ACL", "SETUSER", "app", "+get")
-    for host in cluster.replicas:
+def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(nodes):
+    nodes.use_acl_file(b"user app on\n")
+    nodes.share("ACL", "SETUSER", "app", "+get")
+    for host in nodes.replicas:
         host.disk.contents["users.acl"] = b""
-    cluster.replicas[0].call("ACL", "LOAD")
-    cluster.restart_with(cluster.replicas[1])
-    assert user(cluster.replicas[0], "app") is None
-    assert logged(cluster.replicas[1], "user 'app' was removed") == 1
+    nodes.replicas[0].call("ACL", "LOAD")
+    nodes.restart_with(nodes.replicas[1])
+    assert user(nodes.replicas[0], "app") is None
+    assert logged(nodes.replicas[1], "user 'app' was removed") == 1
 
 
 @pytest.mark.parametrize("damage", [lambda _: b"", lambda data: data[:-9], lambda data: bytes(len(data))])
-def test_a_torn_record_of_own_values_is_written_again(cluster, damage):
-    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
-    whole = [bytes(host.disk.contents["nodes.conf.own"]) for host in cluster.hosts]
-    for host, data in zip(cluster.hosts, whole, strict=True):
+def test_a_torn_record_of_own_values_is_written_again(nodes, damage):
+    nodes.share("CONFIG", "SET", "maxmemory", "2gb")
+    whole = [bytes(host.disk.contents["nodes.conf.own"]) for host in nodes.hosts]
+    for host, data in zip(nodes.hosts, whole, strict=True):
         host.disk.contents["nodes.conf.own"] = damage(data)
-    cluster.restart_with(*cluster.hosts)
-    cluster.run(3000)
-    assert cluster.values("maxmemory") == [GB[2]] * 3
-    cluster.restart_with(cluster.replica, maxmemory="3gb")
-    assert differences(cluster.replica) == {"maxmemory": "edited"}
+    nodes.restart_with(*nodes.hosts)
+    nodes.run(3000)
+    assert nodes.values("maxmemory") == [GB[2]] * 3
+    nodes.restart_with(nodes.replica, maxmemory="3gb")
+    assert differences(nodes.replica) == {"maxmemory": "edited"}
