@@ -9,7 +9,7 @@ import pytest
 
 from starling.tools.up.ports import free_port
 from tests.support.platforms import needs_other_loopbacks
-from tests.support.server_process import Launch, ServerProcess
+from tests.support.server_process import STARLING, Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
 OTHER_LOOPBACK = "127.0.0.2"
@@ -67,9 +67,8 @@ def test_dir(server: ServerProcess) -> None:
     assert (server.folder / "new" / "dump.rdb").exists()
 
 
-def test_a_rewrite_starts_again_in_a_new_dir(server: ServerProcess) -> None:
-    if server.kind != "starling":
-        pytest.skip("Redis fails the rewrite")
+def test_a_rewrite_starts_again_in_a_new_dir(launch) -> None:
+    server = launch(STARLING)  # Redis fails the rewrite.
     (server.folder / "new" / "appendonlydir").mkdir(parents=True)
     server.kill()
     server.start("--appendonly", "yes", "--enable-protected-configs", "yes", "--rdb-key-save-delay", "500000")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 from contextlib import closing, contextmanager
 
 import pytest
@@ -14,22 +13,22 @@ from starling.tools.admin.client import NO_AUTH, Client, Clients, ServerError, c
 from starling.tools.admin.members.form import view
 from starling.tools.admin.nodes.keyspace import database_sizes, in_database
 from starling.tools.cli import main
+from tests.support.oracle import real_server
+from tests.support.peers import peer_program
 from tests.support.waiting import repeating, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 SERVERS = {
-    "starling": "",
-    "redis": shutil.which("redis-server"),
-    "valkey": shutil.which(os.environ.get("STARLING_VALKEY_SERVER", "valkey-server")),
+    "starling": lambda: "",
+    "redis": real_server,
+    "valkey": lambda: os.environ.get("STARLING_VALKEY_SERVER") or peer_program("valkey-9.1"),
 }
 
 
 @contextmanager
 def started(folder, name, **directives):
-    if SERVERS[name] is None:
-        pytest.skip(f"{name}-server is not on PATH (for Valkey, STARLING_VALKEY_SERVER may name it)")
-    options = Options(replicas=0, server=SERVERS[name], node_timeout_ms=5000, directives=directives)
+    options = Options(replicas=0, server=SERVERS[name](), node_timeout_ms=5000, directives=directives)
     with Cluster(folder, options) as cluster:
         yield cluster
 
@@ -123,9 +122,8 @@ def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
         assert_all_at(source)
         # rebalance gives away a node's highest slots.
         last = target
-        key = next(
-            key for key in map(str, range(10**6)) if key_slot(key.encode()) == max(view(last)[0].slots)
-        )
+        highest = max(view(last)[0].slots)
+        key = next(key for key in map(str, range(10**6)) if key_slot(key.encode()) == highest)
         checked(in_database(last, 2, [("SET", key, "v")]))
         assert main(["rebalance", where, f"--weight={show(last.address)}=0.99", "--threshold=0", "-y"]) == 0
         cluster.wait_ok()
