@@ -22,6 +22,7 @@ from tests.propagation.requests import NAMES, SPECS, NoGenerator, Requests
 from tests.propagation.run import Differs, Run
 from tests.propagation.shrinking import shrink
 from tests.propagation.vocabulary import EXCLUDED, TEMPLATES
+from tests.support.seeds import known_first
 
 COMMANDS_DEFAULT = 60_000
 COMMANDS = int(os.environ.get("STARLING_PROPAGATION_COMMANDS", COMMANDS_DEFAULT))
@@ -106,7 +107,7 @@ def late_expiry(monkeypatch) -> None:
 def test_a_fault_is_found(request, fault: str) -> None:
     request.getfixturevalue(fault)
     with pytest.raises(Differs):
-        for seed in range(15):
+        for seed in known_first(range(15)):
             Run(draw_history(seed), Counter()).play()
 
 

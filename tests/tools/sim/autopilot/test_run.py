@@ -15,13 +15,14 @@ from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import Shape, StepKind
 from starling.tools.sim.autopilot.run import _Run, try_autopilot
 from starling.tools.sim.history.kinds import select
+from tests.support.seeds import known_first
 
 
 def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
-    """Searches seeds until one violates the invariant. Most do, so the search is short."""
+    """Searches seeds until one violates the invariant."""
     outcomes = (
         try_autopilot(seed, select(kinds), duration_ms=duration_ms, unsharded=unsharded)
-        for seed in range(1, 31)
+        for seed in known_first(range(1, 31))
     )
     return any(f": {invariant}:" in each.reason for each in outcomes)
 

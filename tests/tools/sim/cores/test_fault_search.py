@@ -21,6 +21,7 @@ from starling.tools.sim.cores.invariants import InvariantBroken, Invariants
 from starling.tools.sim.cores.scenario import play
 from starling.tools.sim.cores.script import Script
 from starling.tools.sim.parallel import run_jobs
+from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
@@ -57,7 +58,7 @@ def test_double_vote_is_found_and_shrunk_to_a_reproducing_script(
         "_denial_reason",
         lambda self, source, _: "" if self._primary_to_replace(source) else "no seat",
     )
-    broken = next(found for found in map(try_seed, range(100)) if found is not None)
+    broken = next(found for found in map(try_seed, known_first(range(100))) if found is not None)
     assert "votes in epoch" in broken.reason or "win epoch" in broken.reason
     assert len(broken.script) < len(Plan(broken.seed).script())
     assert run_checked(list(broken.script)) is not None
@@ -71,12 +72,12 @@ def test_double_vote_is_found_and_shrunk_to_a_reproducing_script(
 def test_core_that_does_not_persist_its_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without persistence, a node can vote, crash, restart and vote again in the same epoch."""
     monkeypatch.setattr(Outbox, "save", lambda *_args, **_kwargs: None)
-    assert any(try_seed(seed, shortest=False) for seed in range(150))
+    assert any(try_seed(seed, shortest=False) for seed in known_first(range(150)))
 
 
 def test_core_with_too_small_a_quorum_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Voters, "quorum", property(lambda voters: len(voters.ids) // 2))
-    broken = next(found for found in map(try_seed, range(100)) if found is not None)
+    broken = next(found for found in map(try_seed, known_first(range(100))) if found is not None)
     assert "FAIL by" in broken.reason or "win epoch" in broken.reason
 
 
@@ -101,7 +102,7 @@ WRONG_RULES = {
 @pytest.mark.parametrize("why", WRONG_RULES)
 def test_each_injected_bug_violates_the_expected_invariant(monkeypatch: pytest.MonkeyPatch, why: str) -> None:
     monkeypatch.setattr(*WRONG_RULES[why])
-    found = (try_seed(seed, shortest=False) for seed in range(100))
+    found = (try_seed(seed, shortest=False) for seed in known_first(range(100)))
     assert any(broken is not None and why in broken.reason.splitlines()[0] for broken in found)
 
 

@@ -17,6 +17,7 @@ from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import aiming
 from starling.tools.sim.history.events import LOG_TEXTS, event_in
 from starling.tools.sim.history.run import try_history
+from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
@@ -76,7 +77,7 @@ def test_a_history_is_wrong_only_without_the_safeguard(monkeypatch, remove_safeg
     run = partial(run, kinds=frozenset(kinds.split()))
     with monkeypatch.context() as broken:
         remove_safeguard(broken)
-        found = next(each for each in map(run, range(1, 61)) if each.wrong)
+        found = next(each for each in map(run, known_first(range(1, 61))) if each.wrong)
     assert run(found.seed).reason == ""
 
 

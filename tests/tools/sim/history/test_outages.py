@@ -11,6 +11,7 @@ from starling.protocol.gossip.health import NodeHealth
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import OUTAGES
 from starling.tools.sim.history.run import try_history
+from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +19,7 @@ unsharded = partial(try_autopilot, unsharded=True)
 
 
 def outcomes(run, kind):
-    return (run(seed, kinds=frozenset([kind]), duration_ms=500) for seed in range(1, 21))
+    return (run(seed, kinds=frozenset([kind]), duration_ms=500) for seed in known_first(range(1, 21)))
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, DEFAULT, select
 from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.run import try_history
+from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +36,7 @@ def test_no_acknowledged_write_is_lost(first):
 
 def test_writes_are_lost_without_write_acks():
     kinds = select(["partition", "failover"])
-    assert any(try_history(seed, 0, kinds).appends.lost for seed in range(1, 20))
+    assert any(try_history(seed, 0, kinds).appends.lost for seed in known_first(range(1, 20)))
 
 
 @pytest.mark.parametrize(
@@ -55,7 +56,9 @@ def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, s
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
     # A fast failover would replace the primary before it restarts.
     monkeypatch.setattr("starling.tools.sim.history.phases._FAST_FAILOVER_SHARE", 0)
-    outcomes = (try_history(seed, kinds=select(kinds), duration_ms=3000) for seed in range(1, 41))
+    outcomes = (
+        try_history(seed, kinds=select(kinds), duration_ms=3000) for seed in known_first(range(1, 41))
+    )
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
 
@@ -65,7 +68,7 @@ def test_a_stale_read_is_found_when_the_successor_does_not_wait_for_the_lease(mo
     run = partial(try_history, kinds=select(["reject"]), duration_ms=2500)
     with monkeypatch.context() as broken:
         broken.setattr(Promises, "replica_lease_ends_ms", lambda _: 0)
-        found = next(each for each in map(run, range(1, 200)) if each.wrong)
+        found = next(each for each in map(run, known_first(range(1, 200))) if each.wrong)
     assert not found.appends.lost
     assert not run(found.seed).is_broken
 
@@ -90,7 +93,7 @@ def test_the_loss_is_found_when_the_source_resumes_after_a_timeout(monkeypatch):
 
     monkeypatch.setattr(Source, "_hand_over", resume_after_timeout)
     kinds = select(["migrate-slots", "pause", "bad-network"])
-    outcomes = (try_history(seed, kinds=kinds, duration_ms=2000) for seed in range(1, 61))
+    outcomes = (try_history(seed, kinds=kinds, duration_ms=2000) for seed in known_first(range(1, 61)))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
 
@@ -175,7 +178,7 @@ def test_a_shard_that_needs_an_operator_is_found_when_a_rule_is_broken(monkeypat
     monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 10_000)
     with monkeypatch.context() as broken:
         break_rule(broken)
-        outcomes = (try_history(seed, kinds=kinds) for seed in range(1, 41))
+        outcomes = (try_history(seed, kinds=kinds) for seed in known_first(range(1, 41)))
         found = next(each for each in outcomes if "needs an operator" in each.reason)
     outcome = try_history(found.seed, kinds=kinds)
     assert outcome.checked_liveness

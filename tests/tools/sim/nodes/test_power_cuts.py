@@ -4,6 +4,7 @@ import pytest
 
 from starling.tools.sim.nodes.files import SimAppendFile
 from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
+from tests.support.seeds import known_first
 
 
 @pytest.mark.parametrize("policy", POLICIES)
@@ -23,4 +24,4 @@ def test_missing_fsync_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimAppendFile, "sync", lambda _: None)
     monkeypatch.setattr(SimAppendFile, "sync_soon", lambda _, done: done(""))
     for policy in POLICIES:
-        assert any(try_power_cuts((seed, policy)).broken for seed in range(4))
+        assert any(try_power_cuts((seed, policy)).broken for seed in known_first(range(4)))
