@@ -4,7 +4,6 @@ PYTHON ?= python3
 TESTS ?=
 # More workers than cores, because many tests spend their time waiting for processes.
 WORKERS ?= 4
-QUICK_WORKERS := $(if $(filter file,$(origin WORKERS)),2,$(WORKERS))
 BIN := .venv/bin
 # Stamp files: .venv has the runtime dependencies (RUNNABLE), Cython too (COMPILABLE), or all (STAMP).
 RUNNABLE := .venv/.runnable
@@ -15,7 +14,9 @@ INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --
 # Some images set this. Without a bytecode cache, six nodes take three times as long to start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up down compiled wheels peers test test-all test-containers test-sanitizers parity failovers power-cuts lint docs sim model bench bench-workloads clean
+.PHONY: up down compiled wheels peers parity failovers power-cuts lint docs sim model bench bench-workloads clean
+.PHONY: test test-all test-simulated test-processes test-pure-python test-portable test-containers test-sanitizers
+.PHONY: test-release check-compiled check-stages container-downloads
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
@@ -55,17 +56,68 @@ $(STARLING_PEERS)/%:
 	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst -,-server=,$*) \
 	    || { rm -rf $@; exit 1; }
 
+PYTEST := $(BIN)/python -m pytest --dist loadgroup
+# A stage of CI shows its slowest tests, and records for check-stages which tests it ran.
+RECORD = --record=build/stages/$@.json
+STAGE = $(PYTEST) $(RECORD) --durations=10
+PURE_PYTHON := STARLING_HOT_PATH=interpreted
+PORTABLE := $(PURE_PYTHON) STARLING_E2E_TLS=1 STARLING_TEST_PORTABLE=1
+# Returns the given number of workers, unless the user has set WORKERS.
+workers = $(if $(filter file,$(origin WORKERS)),$1,$(WORKERS))
+
 # The quick tests hardly wait, and each worker must first collect them all, so more workers would be slower.
 test: $(STAMP)
-	$(BIN)/python -m pytest --dist loadgroup $(if $(TESTS),-n $(WORKERS) $(TESTS),-n $(QUICK_WORKERS) -m "not slow")
+	$(PYTEST) $(if $(TESTS),-n $(WORKERS) $(TESTS),-n $(call workers,2) -m "not slow" $(RECORD))
 
 test-all: $(STAMP)
-	$(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup $(TESTS)
+	$(PYTEST) -n $(WORKERS) $(TESTS)
+
+# setup.py falls back to the pure-Python build on a compiler error, and so do nodes after an edit.
+check-compiled: $(STAMP)
+	@$(BIN)/python -c 'import sys, starling; starling.IS_COMPILED or sys.exit("Run make compiled first.")'
+
+# These two stages share the tests for the compiled build. tests/stages.py adds the markers.
+COMPILED_TESTS := -m "(slow or both_builds) and not release"
+SIMULATED := $(addprefix tests/,cluster/core cluster/engine model propagation tools/sim) \
+    $(addprefix tests/cluster/node/,autopilot bus core migration persistence replication shared standalone)
+
+# CI runs this stage at a low priority, so a test can take many times as long as usual.
+test-simulated: check-compiled
+	$(STAGE) -n $(call workers,2) $(COMPILED_TESTS) --timeout 1800 $(SIMULATED)
+
+test-processes: check-compiled
+	$(STAGE) -n $(WORKERS) $(COMPILED_TESTS) $(addprefix --ignore=,$(SIMULATED))
+
+test-pure-python: $(STAMP)
+	$(PURE_PYTHON) $(STAGE) -n $(call workers,2) -m "slow and both_builds and not release"
+
+test-portable: $(STAMP)
+	$(PORTABLE) $(STAGE) -n $(call workers,2) -m "portable and not release" tests/e2e
 
 # Builds the image, runs docker-compose.yml on this machine's Docker engine or in a sandbox, and runs the Helm
 # chart on a Kubernetes in a sandbox. Both mostly wait, so they run side by side.
 test-containers: $(STAMP)
-	$(BIN)/python -m pytest -n 2 --dist loadgroup tests/containers
+	$(STAGE) -n 2 $(if $(STARLING_KUBERNETES_ALL),,-m "not release") tests/containers
+
+# Downloads ahead of time what test-containers would.
+container-downloads: $(STAMP)
+	$(BIN)/python -m tests.containers.prefetch
+
+check-stages: $(STAMP)
+	$(BIN)/python -m pytest --check-records=build/stages -m "not release" tests tests/containers
+
+# Runs every test on both builds, and the end-to-end tests once more as test-portable does. The variables turn on
+# the tests and cases that are otherwise skipped for their length. A failed step does not stop the later ones.
+LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
+test-release: $(STAMP) compiled peers
+	$(MAKE) check-compiled
+	failed=; \
+	$(LONG_TESTS) $(MAKE) test-all || failed="$$failed compiled"; \
+	$(PURE_PYTHON) $(MAKE) test-all || failed="$$failed pure-python"; \
+	$(PORTABLE) $(MAKE) test-all WORKERS=2 TESTS=tests/e2e || failed="$$failed portable"; \
+	STARLING_KUBERNETES_ALL=1 $(MAKE) test-containers || failed="$$failed containers"; \
+	$(MAKE) test-sanitizers || failed="$$failed sanitizers"; \
+	[ -z "$$failed" ] || { echo "Failed steps:$$failed"; exit 1; }
 
 # Builds the compiled modules with AddressSanitizer and UndefinedBehaviorSanitizer into build/sanitized/, and runs
 # the tests of data types, RESTORE and scripting on them. Needs Linux and GCC.
@@ -82,7 +134,7 @@ SANITIZED := STARLING_HOT_PATH=sanitized PYTHONMALLOC=malloc \
 test-sanitizers: $(STAMP)
 	STARLING_HOT_PATH=sanitized $(BIN)/python setup.py --quiet build_ext --inplace
 	$(SANITIZED) $(BIN)/python -c 'import starling; assert starling.IS_COMPILED'
-	$(SANITIZED) $(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup --capture=sys $(or $(TESTS),$(SANITIZED_TESTS))
+	$(SANITIZED) $(PYTEST) -n $(WORKERS) --capture=sys $(or $(TESTS),$(SANITIZED_TESTS))
 
 # A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
 # The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.

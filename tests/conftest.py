@@ -8,7 +8,6 @@ from __future__ import annotations
 import gc
 import itertools
 import os
-import re
 import signal
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -25,6 +24,8 @@ from tests.support.process import Process, Start
 from tests.support.releases import fork_or_start_detached
 from tests.support.server_process import Launch, ServerProcess
 from tests.support.shadow import shadowing
+
+pytest_plugins = ["tests.stages"]
 
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
 settings.load_profile("starling")
@@ -46,35 +47,6 @@ NO_HOSTS = "no hosts can be made here"
 NO_BROWSER = "no Chromium is installed here"
 NO_DISKS = "no disk images can be mounted here"
 needs_redis = pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER)
-SLOW_FOLDERS = {
-    Path(__file__).parent / name
-    for name in ("apps", "containers", "e2e", "hosts", "parity", "peers", "power")
-}
-SLOW_MODULE = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(slow|e2e|parity)\b", re.MULTILINE)
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Keeps `make test` from importing the files whose tests it would all deselect."""
-    if config.getoption("markexpr") != "not slow" or not collection_path.match("test_*.py"):
-        return None
-    source = collection_path.read_text()
-    is_slow = SLOW_MODULE.search(source) or not SLOW_FOLDERS.isdisjoint(collection_path.parents)
-    return True if is_slow and "pytest.mark.smoke" not in source else None
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Marks the tests that run real servers as slow. Others that take over 0.5 s mark themselves.
-
-    Each file of tests/e2e runs on one worker, so that its tests share their cluster.
-    """
-    for item in items:
-        if item.path.parent.name == "e2e":
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
-        markers = {marker.name for marker in item.iter_markers()}
-        has_servers = markers & {"e2e", "parity"} or "real_server" in getattr(item, "fixturenames", ())
-        if (has_servers or not SLOW_FOLDERS.isdisjoint(item.path.parents)) and "smoke" not in markers:
-            item.add_marker(pytest.mark.slow)
 
 
 def pytest_collection_finish() -> None:

@@ -218,6 +218,7 @@ def test_jobs_finish_across_a_killed_primary(cluster, name, number, tmp_path_fac
 @pytest.mark.skipif(not KILLS, reason="set STARLING_APP_KILLS for the comparison with Redis")
 @pytest.mark.parametrize("number", range(KILLS or 1))
 @pytest.mark.parametrize("name", LIBRARIES)
+@pytest.mark.release
 def test_jobs_finish_across_a_restarted_redis(name, number, tmp_path_factory):
     with Server(server=peer_program("redis-8.8"), appendonly=True, appendfsync="always") as server:
         run_across(server.restart, name, server.port, tmp_path_factory.mktemp(f"redis-{name}"))

@@ -147,6 +147,7 @@ def test_a_password_rotation_disturbs_nothing(release, report):
 
 
 @long
+@pytest.mark.release
 def test_restarts_keep_both_passwords_and_a_rollback_restores_the_old_one(release, report):
     old, new = release.password, "a-regretted-password"
     release.upgrade(f"auth.password={new}", f"auth.secondPassword={old}")
@@ -173,6 +174,7 @@ def test_scaling_to_five_shards_and_back_restarts_no_pod(release, report):
 
 
 @long
+@pytest.mark.release
 def test_rollbacks_reshape_and_reuse_the_volumes_of_removed_pods(release, report):
     release.upgrade("shards=4")
     for shards in (3, 4, 3):
@@ -257,7 +259,7 @@ print(primary.config_get("cluster-ordinal")["cluster-ordinal"])
 
 @pytest.mark.parametrize(
     ("unsharded", "has_volumes"),
-    [("plain", True), pytest.param("plain-diskless", False, marks=long)],
+    [("plain", True), pytest.param("plain-diskless", False, marks=[long, pytest.mark.release])],
     indirect=["unsharded"],
 )
 def test_unsharded_loses_no_write_of_a_plain_client(unsharded, has_volumes):
@@ -290,6 +292,7 @@ def test_unsharded_loses_no_write_of_a_plain_client(unsharded, has_volumes):
 
 
 @long
+@pytest.mark.release
 def test_without_volumes_a_rolling_upgrade_keeps_the_data(kubernetes):
     release = Release(kubernetes, "diskless")
     try:
@@ -305,6 +308,7 @@ def test_without_volumes_a_rolling_upgrade_keeps_the_data(kubernetes):
 
 
 @long
+@pytest.mark.release
 def test_a_release_of_the_first_chart_upgrades_and_recovers_from_a_bad_directive(kubernetes, images):
     releases.unpack(releases.FIRST_SELF_MANAGING, images, "deploy")  # The sandbox can read this folder.
     release = Release(kubernetes, "earlier")
@@ -327,6 +331,7 @@ def test_a_release_of_the_first_chart_upgrades_and_recovers_from_a_bad_directive
 
 
 @long
+@pytest.mark.release
 def test_with_tls_a_client_verifies_the_host_names_and_scaling_works(kubernetes, tmp_path):
     release = Release(kubernetes, "tls")
     ca = CertificateAuthority(tmp_path, datetime.now(UTC))

@@ -8,6 +8,7 @@ import pytest
 
 from starling.tools.up import processes
 from tests.e2e.cluster import TRANSPORTS, RunningCluster
+from tests.support.connecting import USES_TLS
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -34,7 +35,11 @@ def cluster(tmp_path, by_tls):
         yield running
 
 
-plain_and_tls = pytest.mark.parametrize("by_tls", TRANSPORTS, indirect=True)
+# CI runs the TLS case once, in `make test-portable`.
+_MARKS = {"plain": (), "tls": pytest.mark.portable if USES_TLS else pytest.mark.release}
+plain_and_tls = pytest.mark.parametrize(
+    "by_tls", [pytest.param(each, marks=_MARKS[each]) for each in TRANSPORTS], indirect=True
+)
 """Runs a test with and without TLS. Use it where TLS matters: redirects, reshards, failovers, Pub/Sub,
 ACLs.
 """

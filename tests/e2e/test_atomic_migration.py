@@ -35,6 +35,7 @@ def values(cluster: RunningCluster) -> list[int]:
         return list(map(int, client.mget_nonatomic([f"key:{number}" for number in range(KEYS)])))
 
 
+@pytest.mark.portable
 def test_import(cluster: RunningCluster) -> None:
     port = next(primary.address[1] for primary in cluster.primaries() if primary.address[1] != cluster.port)
     target = cluster.client(port)

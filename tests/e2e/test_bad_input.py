@@ -76,6 +76,7 @@ def test_malformed_requests(nodes: Nodes, data: bytes, error: str) -> None:
     assert nodes.send(b"PING\r\n" + data) == b"+PONG\r\n-ERR " + error.encode() + b"\r\n"
 
 
+@pytest.mark.portable
 def test_announced_sizes_allocate_no_memory(nodes: Nodes) -> None:
     before = nodes.resident_bytes()
     raws = [connecting.dial(nodes.port) for _ in range(40)]
@@ -87,6 +88,7 @@ def test_announced_sizes_allocate_no_memory(nodes: Nodes) -> None:
         raw.close()
 
 
+@pytest.mark.portable
 def test_random_bytes_on_the_client_port(nodes: Nodes) -> None:
     generator = random.Random(1)
     starts = (b"", b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n", b"*1\r\n$", b"*", b"GET ")
@@ -115,6 +117,7 @@ def test_wrong_requests(nodes: Nodes, request_line: str, error: str) -> None:
     assert nodes.send(request_line.encode() + b"\r\nPING\r\n").decode() == f"-{error}\r\n+PONG\r\n"
 
 
+@pytest.mark.portable
 def test_requests_sent_before_eof_are_answered(nodes: Nodes) -> None:
     assert nodes.send(b"PING\r\n" * 20_000) == b"+PONG\r\n" * 20_000
 
@@ -124,6 +127,7 @@ def test_a_key_of_another_node_is_redirected(nodes: Nodes) -> None:
     assert nodes.send(b"SET a lost\r\nGET a\r\n").decode() == 2 * moved
 
 
+@pytest.mark.portable
 def test_random_bytes_at_the_bus_port(nodes: Nodes) -> None:
     generator = random.Random(2)
     bus = (HOST, nodes.port + 10_000)
@@ -155,6 +159,7 @@ def test_a_corrupt_nodes_conf_stops_the_start_and_is_kept(
     assert (tmp_path / "nodes.conf").read_bytes() == content
 
 
+@pytest.mark.portable
 def test_a_bus_port_in_use(start: Start) -> None:
     with socket.socket() as taken:
         port = free_port()

@@ -88,6 +88,7 @@ def write_skewed(client, random):
 
 
 @pytest.mark.skipif(not LOAD_S, reason="set STARLING_BALANCE_LOAD_S to the seconds to run, such as 90")
+@pytest.mark.release
 def test_a_skewed_writer_is_spread_over_the_shards(tmp_path, by_tls):
     options = {**OPTIONS, "cluster-balance": "load", "cluster-settle-ms": "4000"}
     with SeededCluster(tmp_path, 3, tls=by_tls, **options) as cluster:

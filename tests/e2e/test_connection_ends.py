@@ -29,6 +29,7 @@ LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command
 """A pipeline that runs so long that the server pauses it several times to serve other clients."""
 
 
+@pytest.mark.portable
 def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:
     _, primary = ready(start, *DEBUG)
     port = primary.get_connection_kwargs()["port"]
@@ -38,6 +39,7 @@ def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start,
     assert connecting.exchange(port, LONG_PIPELINE) == replies
 
 
+@pytest.mark.portable
 def test_requests_already_read_run_after_the_client_disconnects(start: Start, tmp_path: Path) -> None:
     path = str(tmp_path / "s")
     _, client = ready(start, *DEBUG, "--unixsocket", path)
@@ -88,6 +90,7 @@ def push_after_a_worker_has_gone(pid, dial, ending, client, admins, dial_produce
     ["close", "reset", "kill", pytest.param("request", marks=needs_pollrdhup)]
     + ["close_notify"] * connecting.USES_TLS,
 )
+@pytest.mark.portable
 def test_a_blocked_client_that_has_just_gone_pops_nothing(start: Start, ending: str) -> None:
     node, client = ready(start, "--save", "")
     dial = partial(connecting.dial, client.get_connection_kwargs()["port"])
@@ -133,6 +136,7 @@ def test_a_blocked_client_is_closed_although_its_end_waits_behind_a_long_pipelin
             assert client.lpop("jobs") == b"job"
 
 
+@pytest.mark.portable
 def test_nothing_runs_after_quit_in_a_pipeline_that_was_blocked(start: Start) -> None:
     _, client = ready(start, "--save", "")
     before = b"BLPOP jobs 0.02\r\n" + encode_command([b"SET", b"k", b"x" * 1000]) * 2500 + b"INCR n\r\n"
@@ -143,6 +147,7 @@ def test_nothing_runs_after_quit_in_a_pipeline_that_was_blocked(start: Start) ->
     assert client.get("n") == "1"
 
 
+@pytest.mark.portable
 def test_the_input_of_a_blocked_client_evicts_nothing(start: Start) -> None:
     _, client = ready(start, "--save", "", "--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
     client.set("kept", 1)
@@ -156,6 +161,7 @@ def test_the_input_of_a_blocked_client_evicts_nothing(start: Start) -> None:
     assert client.incr("kept") == 3
 
 
+@pytest.mark.portable
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
     _, client = ready(start, "--save", "")
     client.setrange("large", 30_000_000, "x")
@@ -166,6 +172,7 @@ def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
         until("its end", lambda: len(client.client_list()) == 1)
 
 
+@pytest.mark.portable
 def test_a_client_that_does_not_read_is_closed_at_the_query_buffer_limit(start: Start) -> None:
     _, client = ready(start, "--save", "", "--client-query-buffer-limit", "2mb")
     client.setrange("large", 30_000_000, "x")
@@ -178,6 +185,7 @@ def test_a_client_that_does_not_read_is_closed_at_the_query_buffer_limit(start: 
     assert client.info()["client_query_buffer_limit_disconnections"] == 1
 
 
+@pytest.mark.portable
 def test_timeout_closes_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
     _, client = ready(start, "--save", "", "--timeout", "2")
     size = client.setrange("large", 20_000_000, "x")

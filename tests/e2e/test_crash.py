@@ -71,6 +71,7 @@ def crashing(policy: str, tmp_path: Path) -> Iterator[Server]:
 
 @pytest.mark.timeout(300 + 10 * ROUNDS)
 @pytest.mark.parametrize("policy", ["always", "everysec"])
+@pytest.mark.portable
 def test_acknowledged_writes_survive_kill_9(crashing: Server, policy: str) -> None:
     choice = random.Random(policy)
     earlier: dict[str, int] = {}

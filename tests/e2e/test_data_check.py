@@ -165,6 +165,7 @@ def test_replicas_that_cannot_be_compared_are_reported_and_unharmed(serve):
         assert other.info("stats", "unexpected_error_replies") == "0"
 
 
+@pytest.mark.portable
 def test_an_interrupted_check_leaves_no_child(serve):
     primary = serve("--enable-debug-command", "yes")
     primary.ok("DEBUG", "POPULATE", 100_000)

@@ -207,6 +207,7 @@ def unprivileged(server: Server) -> Server:
     return server
 
 
+@pytest.mark.portable
 def test_a_read_only_directory_fails_saves_and_keeps_the_old_file(unprivileged: Server) -> None:
     server = unprivileged
     client = server.start("--save", "3600 1000000")

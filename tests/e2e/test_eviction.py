@@ -34,6 +34,7 @@ def test_expired_keys_in_the_files_evict_nothing(launch, appendonly):
     assert server.info("persistence", "rdb_last_load_keys_expired") == ("4000" if appendonly == "no" else "0")
 
 
+@pytest.mark.portable
 def test_a_replica_that_lags_by_many_times_maxmemory_evicts_nothing(launch):
     server = launch("starling", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru")
     with socket.create_connection(("127.0.0.1", server.port)) as hung:
@@ -99,6 +100,7 @@ def test_a_message_for_many_hung_subscribers_makes_no_room_for_data(launch, size
 
 
 @pytest.mark.parametrize(("size", "subscribers"), [(100_000, 1), (500_000, 3)])
+@pytest.mark.portable
 def test_output_for_a_hung_client_evicts_nothing(launch, size, subscribers):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 1000")
@@ -129,6 +131,7 @@ def test_large_replies_that_were_read_do_not_make_later_output_evict(launch):
     assert server.info("stats", "evicted_keys") == "0"
 
 
+@pytest.mark.portable
 def test_tracked_keys_evict_nothing(launch):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 1000", "CLIENT TRACKING ON")
@@ -152,6 +155,7 @@ def test_a_migrate_to_a_hung_target_evicts_nothing(launch):
         assert server.info("stats", "evicted_keys") == "0"
 
 
+@pytest.mark.portable
 def test_a_large_unread_reply_evicts_nothing(launch):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 20 key 100000")
@@ -161,6 +165,7 @@ def test_a_large_unread_reply_evicts_nothing(launch):
     assert server.info("stats", "evicted_keys") == "0"
 
 
+@pytest.mark.portable
 def test_a_stored_value_counts_while_a_reply_refers_to_it(launch):
     server = launch("starling")
     server.ok("SET", "large", bytes(20 << 20))

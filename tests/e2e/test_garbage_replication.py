@@ -105,6 +105,7 @@ the text that the replica must log (None for any warning).
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
+@pytest.mark.portable
 def test_a_primary_that_sends_garbage(
     start: Start, tmp_path: Path, fake_primary: FakePrimary, load: str
 ) -> None:
@@ -155,6 +156,7 @@ REQUESTS = (
 )
 
 
+@pytest.mark.portable
 def test_replicas_that_send_garbage(start: Start, tmp_path: Path) -> None:
     process, client = ready(start, "--dir", str(tmp_path))
     client.set("kept", "value")

@@ -70,6 +70,7 @@ def test_metrics_and_probes_during_a_failover(cluster: RunningCluster) -> None:
     assert {get(ports[port], "/ready")[0] for port in others} == {200}
 
 
+@pytest.mark.portable
 def test_misbehaving_http_clients_do_not_affect_redis_clients(cluster: RunningCluster) -> None:
     port = enable_metrics(cluster)[cluster.port]
     client = cluster.client(cluster.port)

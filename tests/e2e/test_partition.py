@@ -27,6 +27,7 @@ def refusal(node: Node) -> str:
 
 
 @needs_network_faults
+@pytest.mark.portable
 def test_a_primary_that_is_cut_off_refuses_writes_and_comes_back_as_a_replica(tmp_path: Path) -> None:
     with Cluster(tmp_path, Options(replicas=1, write_acks=0, tls=USES_TLS)) as cluster:
         first = cluster.primary_of(KEY)

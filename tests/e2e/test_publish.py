@@ -79,6 +79,7 @@ def test_a_paused_node_gets_every_message(cluster, ports):
     assert counter(cluster, source, "cluster_stats_publish_dropped") == 0
 
 
+@pytest.mark.portable
 def test_a_message_of_9_mb_reaches_other_nodes(cluster, ports):
     source, target = ports
     messages = [random.Random(1).randbytes(9_000_000), b"after"]

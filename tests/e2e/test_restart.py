@@ -60,6 +60,7 @@ def test_the_replica_takes_over_with_all_keys(cluster):
 
 
 @pytest.mark.parametrize("cluster", [{"appendonly": "yes", "appendfsync": "always"}], indirect=True)
+@pytest.mark.portable
 def test_the_replica_of_a_killed_shard_serves_from_its_aof(cluster):
     primary, replica = fill_first_shard(cluster)
     config = cluster.node_dir(replica).folder / "nodes.conf"

@@ -48,6 +48,7 @@ def key_on(admin):
     return b"%d" % number
 
 
+@pytest.mark.portable
 def test_redis_py_uses_all_shards_with_tls_and_a_password(start, tmp_path, certificates):
     options = certificates.options() | {"tls-cluster": "yes", "tls-auth-clients": "no", "requirepass": "pw"}
     arguments = [arg for name, value in options.items() for arg in (f"--{name}", value)]

@@ -73,6 +73,7 @@ def spin(pool, node, folder, seconds):
     return reply
 
 
+@pytest.mark.portable
 def test_a_busy_primary_stays_in_service_and_its_command_is_atomic(cluster, tmp_path):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
     with ThreadPoolExecutor() as pool:

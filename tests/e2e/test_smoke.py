@@ -11,6 +11,7 @@ from tests.support.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.smoke]
 
 
+@pytest.mark.portable
 def test_a_client_keeps_its_keys_through_a_reshard_and_a_failover(tmp_path):
     with Cluster(tmp_path, Options(replicas=1, tls=USES_TLS)) as cluster:
         client, keys = cluster.client(), [f"key:{number}" for number in range(200)]

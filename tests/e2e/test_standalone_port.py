@@ -64,6 +64,7 @@ def read_all(sock):
         return file.read()
 
 
+@pytest.mark.portable
 def test_a_relayed_client_is_not_local_and_may_half_close(start, tmp_path):
     nodes = Nodes(start, tmp_path, "--enable-debug-command", "local")
     direct, relayed = nodes.client(nodes.primary), nodes.client(nodes.relay)
@@ -139,6 +140,7 @@ def test_redis_replicates_and_its_tools_work_through_a_relay(start, launch, tmp_
     until("the new primary's write", lambda: replica.do("LLEN", "mylist") == b":201\r\n")
 
 
+@pytest.mark.portable
 def test_tls_clients_need_a_certificate_on_every_node(start, tmp_path, certificates):
     options = certificates.options() | {"tls-cluster": "yes", "tls-replication": "yes"}
     files = {"ssl_certfile": certificates.node.certificate, "ssl_keyfile": certificates.node.key}

@@ -33,6 +33,7 @@ def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
 
 
 @pytest.mark.parametrize("offset", [0, 10000], ids=["clients", "bus"])
+@pytest.mark.portable
 def test_no_key_is_evicted_for_handshakes(cluster: RunningCluster, offset: int) -> None:
     client = cluster.client(cluster.port)
 

@@ -103,6 +103,7 @@ def test_the_bus_survives_config_set_of_a_bad_certificate(nodes):
     assert all("as a client" in node.error() for node in nodes)
 
 
+@pytest.mark.portable
 def test_700_clients_that_connect_before_their_handshakes_all_get_in(start, tmp_path_factory):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 1024), hard))

@@ -103,6 +103,7 @@ def late_expiry(monkeypatch) -> None:
 
 
 @pure_python_only
+@pytest.mark.both_builds
 @pytest.mark.parametrize("fault", ["lost_write", "late_expiry"])
 def test_a_fault_is_found(request, fault: str) -> None:
     request.getfixturevalue(fault)
@@ -112,6 +113,7 @@ def test_a_fault_is_found(request, fault: str) -> None:
 
 
 @pure_python_only
+@pytest.mark.both_builds
 def test_a_failing_history_is_shortened(lost_write) -> None:
     requests = ((b"PING",), (b"EVAL_RO", b"return", b"0"), (b"SET", b"k", b"1"), (b"GET", b"k"))
     history = History(0, "standalone", [Step("wait", 5), Step("send", 0, requests), Step("wait", 5)])

@@ -320,6 +320,7 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
 
 @pytest.mark.skipif("STARLING_IMPORT_KEYS" not in os.environ, reason="set STARLING_IMPORT_KEYS")
 @pytest.mark.timeout(3600)
+@pytest.mark.release
 def test_a_large_import(launch, target, capsys):
     old, keys = launch("redis-8.8", config=""), int(os.environ["STARLING_IMPORT_KEYS"])
     old.run(f"DEBUG POPULATE {keys} key 64")

@@ -78,6 +78,7 @@ def test_a_debugging_allocator_is_left_in_place(environment: dict[str, str]) -> 
 
 
 @pytest.mark.skipif(not IS_SANITIZED, reason="needs make test-sanitizers")
+@pytest.mark.release
 @pytest.mark.parametrize("size", [4096, 1 << 17])
 @pytest.mark.parametrize("error", ["memset(block, 0, size + 1)", "free(block); memset(block, 0, 1)"])
 def test_address_sanitizer_sees_errors_within_the_slabs(error: str, size: int) -> None:

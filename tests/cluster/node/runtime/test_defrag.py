@@ -121,6 +121,7 @@ def test_a_replica_defragments_its_own_memory(start: Start) -> None:
 
 
 @pytest.mark.skipif(IS_COMPILED, reason="needs the pure-Python build")
+@pytest.mark.both_builds
 def test_the_pure_python_build_says_that_it_cannot_defragment(start: Start) -> None:
     process, client = ready(start, "--activedefrag", "yes")
     client.close()
