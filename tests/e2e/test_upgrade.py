@@ -132,7 +132,7 @@ class MixedSeededCluster(MixedCluster, SeededCluster):
         return {config(self.client(port), name) for port in self.ports}
 
     def check_change_beside_old_nodes(self, release):
-        outcome = "whole cluster" if release == releases.FIRST_SHARING else "will not inherit"
+        outcome = "whole cluster" if release in releases.SHARING else "will not inherit"
         assert outcome in self._set(min(self.upgraded), "slowlog-max-len", "77")
         assert self._values("slowlog-max-len") == {"77"}
 

@@ -91,7 +91,7 @@ def leave_a_hand_over_undecided(cluster, source, target):
 @pytest.mark.parametrize(
     ("release", "appendonly"),
     [(releases.FIRST_SELF_MANAGING, "no"), *((each, "yes") for each in releases.SELF_MANAGING)],
-    ids=["e662a7c9-rdb", "e662a7c9-aof", "ffe939d4-aof", "d83a5a97-aof"],
+    ids=lambda value: value[:8],
 )
 def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, release, appendonly):
     old_command = releases.node_command(release)
@@ -150,6 +150,7 @@ def all_databases(port):
     ("release", "appendonly", "stage"),
     [
         (releases.FIRST_UNSHARDED, "no", "copying"),
+        (releases.LATEST, "yes", "complete"),
         (releases.FIRST_UNSHARDED, "yes", "complete"),
         (releases.FIRST_SHARING, "no", "complete"),
     ],

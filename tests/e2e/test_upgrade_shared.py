@@ -1,4 +1,4 @@
-"""Tests that a cluster of release 1.0 keeps its shared users and directives through a rolling upgrade."""
+"""Tests that a cluster keeps its shared users and directives through a rolling upgrade from 1.0 or later."""
 
 from contextlib import closing
 
@@ -72,8 +72,11 @@ def make_history(cluster):
     [(MixedUnshardedCluster, {}), (MixedSeededCluster, {"nodes": 3, "cluster-replicas": "0"})],
     ids=["unsharded", "sharded"],
 )
-def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_path, by_tls, kind, shape):
-    cluster = kind(tmp_path / "cluster", releases.FIRST_SHARING, tls=by_tls, **shape | OPTIONS)
+@pytest.mark.parametrize("release", releases.SHARING, ids=lambda commit: commit[:8])
+def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(
+    tmp_path, by_tls, kind, shape, release
+):
+    cluster = kind(tmp_path / "cluster", release, tls=by_tls, **shape | OPTIONS)
     for line in FILE:
         edit_files(cluster, line)
     with cluster:
@@ -101,7 +104,7 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
 
-        # After a downgrade, 1.0 must not take the values of a rewrite for edits.
+        # After a downgrade, the old release must not take the values of a rewrite for edits.
         port = cluster.ports[1]
         for password in ("retired", "current"):
             cluster.client(port).call("CONFIG", "REWRITE")
