@@ -94,7 +94,8 @@ class Load(BackgroundClients):
         self.histories = {name: KeyHistory() for name in self._names}
         self.stats = LoadStats()
         self._random, self._last_s = random.Random(1), time.monotonic()
-        super().__init__(connect, self._write, self._read)
+        # Without a pause, the two threads would take a core from the nodes and the GIL from the test.
+        super().__init__(connect, self._write, self._read, pause_s=0.002)
 
     def wait_for_writes(self, count: int, timeout_s: float = 30.0) -> None:
         """Waits until `count` more writes have been acknowledged."""
