@@ -86,7 +86,7 @@ test-simulated: check-compiled
 	$(STAGE) -n $(call workers,2) $(COMPILED_TESTS) --timeout 1800 $(SIMULATED)
 
 test-processes: check-compiled
-	$(STAGE) -n $(WORKERS) $(COMPILED_TESTS) $(addprefix --ignore=,$(SIMULATED))
+	$(STAGE) -n $(call workers,3) $(COMPILED_TESTS) $(addprefix --ignore=,$(SIMULATED))
 
 test-pure-python: $(STAMP)
 	$(PURE_PYTHON) $(STAGE) -n $(call workers,2) -m "slow and both_builds and not release"
@@ -109,6 +109,7 @@ check-stages: $(STAMP)
 # Runs every test on both builds, and the end-to-end tests once more as test-portable does. The variables turn on
 # the tests and cases that are otherwise skipped for their length. A failed step does not stop the later ones.
 LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
+test-release: export STARLING_PARITY_COMMANDS ?= 5000
 test-release: $(STAMP) compiled peers
 	$(MAKE) check-compiled
 	failed=; \

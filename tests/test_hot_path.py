@@ -85,6 +85,7 @@ def test_modules_with_the_same_last_name_load_from_one_library() -> None:
 
 @pytest.mark.skipif(not hot_path.IS_COMPILED, reason="the compiled build is not available")
 @pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.ci_cases(1)
 def test_both_builds_behave_identically(seed: int) -> None:
     """The same requests, split at random points, must give the same replies, data, counters and files."""
     command = (sys.executable, "-m", "tests.support.replay", str(seed), str(RUNS))

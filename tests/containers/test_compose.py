@@ -37,13 +37,6 @@ def started(engine):
         project.remove()
 
 
-@pytest.fixture(scope="module")
-def upgrade(engine, shared):
-    """The future of an upgrade from the previous image, which mostly waits and so runs beside other tests."""
-    with ThreadPoolExecutor(1) as pool:
-        yield pool.submit(upgrade_and_check_keys, engine, shared)
-
-
 @pytest.fixture
 def project(started):
     """The healthy cluster that the tests share."""
@@ -159,7 +152,6 @@ def test_the_health_check_needs_no_python_and_fails_without_a_node(project):
         project.docker("run", "--rm", "--network=none", f"--entrypoint={program}", project.image, *args)
 
 
-@pytest.mark.usefixtures("upgrade")  # It starts here, because the tests from here on leave the CPU idle.
 def test_a_killed_primary_is_replaced_and_returns_as_a_replica(project):
     project.write("kill")
     victim = project.primary()
@@ -262,5 +254,6 @@ def test_up_finishes_a_first_start_that_was_interrupted(project):
     assert sorted(project.cli(node, "ROLE").split()[0] for node in NODES) == ["master"] * 3 + ["slave"] * 3
 
 
-def test_the_volumes_of_the_previous_image_keep_their_keys(upgrade):
-    upgrade.result()
+@pytest.mark.release
+def test_the_volumes_of_the_previous_image_keep_their_keys(engine, shared):
+    upgrade_and_check_keys(engine, shared)

@@ -29,6 +29,7 @@ def upgrade_shard_of(cluster, key):
 
 
 @pytest.mark.parametrize("voters_release", ["", releases.FIRST_SELF_MANAGING], ids=["current", "e662a7c9"])
+@pytest.mark.ci_cases(1)
 def test_a_replica_that_was_stopped_replaces_its_dead_primary_at_any_age(tmp_path, voters_release):
     server = shlex.join(releases.node_command(voters_release)) if voters_release else ""
     directives = {"cluster-replica-validity-factor": "1", "repl-ping-replica-period": "1"}

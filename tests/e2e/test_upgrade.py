@@ -166,6 +166,7 @@ WITH_WRITE_ACKS = {"replicas": 2, "cluster-write-acks": "1", "cluster-secret": "
 
 
 @pytest.mark.parametrize("cluster", [{}, WITH_WRITE_ACKS], ids=["default", "write-acks"], indirect=True)
+@pytest.mark.ci_cases(1)
 def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
     first, second, *_ = cluster.primaries()
     promoted, new_replica = cluster.replica_of(first).address[1], cluster.replica_of(second).address[1]
@@ -197,6 +198,7 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", releases.SELF_MANAGING, ids=lambda commit: commit[:8])
+@pytest.mark.ci_cases(1)
 def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upgrade(
     tmp_path, by_tls, release
 ):
@@ -250,6 +252,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", releases.UNSHARDED, ids=lambda commit: commit[:8])
+@pytest.mark.ci_cases(1)
 def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls, release):
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
     with MixedUnshardedCluster(tmp_path / "cluster", release, tls=by_tls, **options) as cluster:

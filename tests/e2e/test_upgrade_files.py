@@ -93,6 +93,7 @@ def leave_a_hand_over_undecided(cluster, source, target):
     [(releases.FIRST_SELF_MANAGING, "no"), *((each, "yes") for each in releases.SELF_MANAGING)],
     ids=lambda value: value[:8],
 )
+@pytest.mark.ci_cases(2)
 def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, release, appendonly):
     old_command = releases.node_command(release)
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
@@ -156,6 +157,7 @@ def all_databases(port):
     ],
     ids=lambda value: value[:8],
 )
+@pytest.mark.ci_cases(2)
 def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, release, appendonly, stage):
     old_command = releases.node_command(release)
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}

@@ -97,6 +97,7 @@ def test_nodes_behind_nat(network: Network) -> None:
 @pytest.mark.parametrize(
     ("source", "protocols"), [("127.0.0.6", "tcp"), ("10.77.0.254", "tcp, udp")], ids=["sidecar", "nat"]
 )
+@pytest.mark.ci_cases(1)
 def test_a_cluster_whose_traffic_comes_from_one_address_is_founded_and_reunites(
     network: Network, source: str, protocols: str
 ) -> None:
@@ -123,6 +124,7 @@ def test_a_cluster_whose_traffic_comes_from_one_address_is_founded_and_reunites(
 
 
 @pytest.mark.parametrize("secret", ["", "0123456789abcdef"])
+@pytest.mark.ci_cases(1)
 def test_a_firewall_that_drops_datagrams(network: Network, secret: str) -> None:
     for number in range(1, 4):
         host = network.host(f"host{number}", f"10.77.0.{number}/24")

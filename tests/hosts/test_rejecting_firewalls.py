@@ -88,6 +88,7 @@ class Clients:
 
 
 @pytest.mark.parametrize(("kind", "direction"), CASES)
+@pytest.mark.ci_cases(1)
 def test_the_old_primary_serves_no_stale_read_and_no_write_is_lost(network, kind, direction):
     primary, *replicas = form(network)
     clients = Clients()

@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from tests.model.configurations import ALL, GOALS, QUICK, RULES, RULES_OF_1_0
-from tests.model.spin import IncompleteSearchError, search
+from tests.model.spin import HOLDS, IncompleteSearchError, search
 
 pytestmark = [
     pytest.mark.slow,
@@ -19,7 +19,13 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("name", QUICK)
+# A search that finds no counterexample visits every state, so it takes longest. CI runs one such search.
+_LONG = [name for name in QUICK if QUICK[name].outcome == HOLDS][1:]
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.release if name in _LONG else ()) for name in QUICK]
+)
 def test_the_search_has_the_expected_outcome(name):
     # These searches take less time than the optimizer would.
     result = search(QUICK[name].constants(), optimize=False)

@@ -41,7 +41,7 @@ from tests.support.frames import Frame, frames, parse_frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
-COMMANDS_WANTED = int(os.environ.get("STARLING_PARITY_COMMANDS", "5000"))
+COMMANDS_WANTED = int(os.environ.get("STARLING_PARITY_COMMANDS", "2000"))
 FIRST_SEED = int(os.environ.get("STARLING_PARITY_SEED", "0"))
 DATA_GROUPS = frozenset(
     [
@@ -67,7 +67,7 @@ every time, because some mismatches are due to timing. For example, after `EXPIR
 k 100 GT` depends on whether a millisecond has passed.
 """
 
-LONGER_MAX = 4
+LONGER_MAX = 10
 """If some command options are still untested after the requested number of commands, the fuzzer continues up
 to this multiple of that number.
 """

@@ -99,6 +99,7 @@ def dry_run(local: Local, argv: list[bytes]) -> bytes:
 
 
 @pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.ci_cases(1)
 def test_users_have_the_permissions_of_redis_7_0(admin: Connection, part: int) -> None:
     local = Local()
     random = Random(FIRST_SEED + part)

@@ -71,6 +71,7 @@ class DefragmentedRun(Run):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.ci_cases(1)
 def test_all_copies_equal_the_primary(seed: int) -> None:
     run = DefragmentedRun(draw_history(seed))
     run.play()
@@ -100,6 +101,7 @@ def requests(random: Random) -> Iterator[list[str]]:
 
 @pytest.mark.no_shadow("the other node is the copy")
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.ci_cases(1)
 def test_large_values_answer_as_on_a_node_without_defragmentation(seed: int) -> None:
     random, relocator, moved, plain = Random(seed), Relocator(), Local(), Local()
     steps = endless_steps(moved.server, relocator)

@@ -195,8 +195,14 @@ def survive(workload, victim, error, calls=None, **when):
 
 @pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
 @pytest.mark.parametrize("make", [Standalone, Clustered])
-def test_a_node_recovers_from_the_failure_of_any_single_call(make, victim):
+@pytest.mark.parametrize(
+    "is_first", [True, pytest.param(False, marks=pytest.mark.release)], ids=["first", "later"]
+)
+def test_a_node_recovers_from_the_failure_of_any_single_call(make, victim, is_first):
+    """CI fails the first call of each kind, and the release run the later ones too."""
     for number, (call, skip) in enumerate(injection_points(make, victim)):
+        if is_first != (skip == 0):
+            continue
         # One errno per call is enough: callers distinguish OSError from MemoryError, but rarely errnos.
         errnos = [error for error in ERRORS[:-1] if call in CALLS_BY_ERROR[error]]
         if errnos:

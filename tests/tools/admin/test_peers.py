@@ -84,6 +84,7 @@ def test_ctrl_c_cancels_the_migration(cluster):
 
 
 @pytest.mark.parametrize("method", ["auto", "keys"])
+@pytest.mark.ci_cases(4)
 def test_two_primaries_are_drained_under_load(cluster, method):
     cluster.wait_ok()
     drained = [node for node in cluster.nodes if view(node.admin)[0].slots][:2]

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.slow
 @pytest.mark.parametrize(
     "condition", [*VALUES, *CLIENT_SETUPS, *SERVER_SETUPS, *DURABILITY, *SECURITY], ids=lambda one: one.label
 )
+@pytest.mark.ci_cases(4)
 def test_requests_are_served_under_each_condition(plan: Plan, condition: Condition) -> None:
     """redis-benchmark fails on the first error reply, so finishing shows that all requests succeeded."""
     # Limit the clients, because a thousand take a second to connect on every run.

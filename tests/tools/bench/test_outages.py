@@ -17,6 +17,7 @@ def _short_timeout(monkeypatch):
 
 
 @pytest.mark.parametrize("fault", ["stuck script", "power cut", "full disk"])
+@pytest.mark.ci_cases(1)
 def test_a_replica_serves_the_right_data_after_a_fault(fault):
     if fault == "full disk" and not hasattr(resource, "prlimit"):
         pytest.skip("needs prlimit")

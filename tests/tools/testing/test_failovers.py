@@ -26,6 +26,7 @@ def pause(cluster: Cluster, node: Node) -> None:
 
 
 @pytest.mark.parametrize("number", range(COUNT))
+@pytest.mark.ci_cases(2)
 def test_no_acknowledged_write_is_lost(starling_cluster: Cluster, number: int) -> None:
     inject_fault = (kill, pause, cut_off)[number % 3]
     key = f"order:{number}"

@@ -65,6 +65,7 @@ def test_options_that_come_too_late(starling_cluster):
 
 @pytest.mark.parametrize("server", ["", "redis-server"])
 @needs_other_loopbacks
+@pytest.mark.ci_cases(1)
 def test_fixtures_work_in_a_user_project(pytester: pytest.Pytester, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")

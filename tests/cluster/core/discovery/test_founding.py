@@ -61,6 +61,7 @@ MOMENTS: dict[str, Callable[[Seeded], bool]] = {
 @pytest.mark.parametrize("fault", [restart, wipe])
 @pytest.mark.parametrize("victim", [founder, other_seed, last_node])
 @pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.ci_cases(8)
 def test_founding_finishes_after_a_fault(
     moment: str, victim: Callable[[Seeded], SimHost], fault: Callable[[SimHost], None]
 ) -> None:

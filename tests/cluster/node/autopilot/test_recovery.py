@@ -91,6 +91,7 @@ def test_a_node_that_does_not_return_from_a_power_cut_is_replaced(lost):
 
 
 @pytest.mark.parametrize("victim", range(6))
+@pytest.mark.ci_cases(2)
 def test_the_spare_in_the_dead_members_zone_replaces_it(victim):
     cluster = Managed(spares=3, shards="")
     for host, zone in zip(cluster.hosts, "abcbcaabc", strict=True):

@@ -20,6 +20,7 @@ BY_HAND = {"cluster_seeds": "", "cluster_shards": "0"}
 
 
 @networks
+@pytest.mark.ci_cases(5)
 def test_a_cluster_is_founded_fails_over_and_takes_in_a_wiped_node(network, secret):
     cluster = Translated(**NETWORKS[network], cluster_secret=secret, cluster_write_acks="1")
     cluster.until_healthy(10_000)
@@ -37,6 +38,7 @@ def test_a_cluster_is_founded_fails_over_and_takes_in_a_wiped_node(network, secr
 
 
 @networks
+@pytest.mark.ci_cases(5)
 def test_nodes_that_all_have_new_addresses_reunite_through_their_seeds(network, secret):
     cluster = Translated(**NETWORKS[network], cluster_secret=secret)
     cluster.until_healthy()
@@ -47,6 +49,7 @@ def test_nodes_that_all_have_new_addresses_reunite_through_their_seeds(network, 
 
 
 @pytest.mark.parametrize(("network", "by"), [("sidecar", "hostnames"), ("proxy", "seeds"), ("nat", "seeds")])
+@pytest.mark.ci_cases(3)
 def test_a_cluster_is_formed_by_hand_and_reunites_at_new_addresses(network, secret, by):
     cluster = Translated(**NETWORKS[network], cluster_secret=secret, **BY_HAND)
     if by == "hostnames":

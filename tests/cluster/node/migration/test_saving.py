@@ -45,6 +45,7 @@ def until_claimed(moving):
 
 @pytest.mark.parametrize(("acks", "replicas"), [(0, 0), (0, 1), (1, 1)])
 @pytest.mark.parametrize("delay_ms", [0, 5, 3000])
+@pytest.mark.ci_cases(3)
 def test_saved_keys_survive_a_crash_of_all_nodes_after_an_atomic_move(acks, replicas, delay_ms):
     moving = saved(acks, replicas, **SAVE_POINTS)
     moving.start()

@@ -86,6 +86,7 @@ STAGES = {
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
 @pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.ci_cases(6)
 def test_no_acknowledged_write_is_lost_if_the_primary_dies_during_a_resync(stage, load, restarts):
     shard = Shard(cluster_write_acks="1", repl_diskless_load=load, **AOF)
     shard.write()

@@ -39,6 +39,7 @@ def assert_no_stale_read(cluster):
 @pytest.mark.parametrize("kind", [Shard, Unsharded])
 @pytest.mark.parametrize(("fast_failover", "timeout"), [("no", "2000"), ("yes", "100")])
 @pytest.mark.parametrize("earlier_ms", [0, 16_000])
+@pytest.mark.ci_cases(4)
 def test_a_primary_with_the_longest_timeout_serves_no_stale_read(kind, fast_failover, timeout, earlier_ms):
     cluster = cluster_of(kind, fast_failover)
     lower_timeout(cluster, timeout)

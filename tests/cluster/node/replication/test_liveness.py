@@ -118,6 +118,7 @@ def stall_replicas(shard, *write, fault="pause"):
 
 @pytest.mark.parametrize(("replicas", "acks"), [(1, "1"), (2, "1"), (2, "2")])
 @pytest.mark.parametrize(("fault", "repl_timeout"), [("pause", "60"), ("partition", "2")])
+@pytest.mark.ci_cases(3)
 def test_the_last_replicas_stay_electable_while_they_are_stalled(replicas, acks, fault, repl_timeout):
     links = {"repl_timeout": repl_timeout, "repl_ping_replica_period": "1"}
     shard = Shard(replicas=replicas, cluster_write_acks=acks, cluster_allow_replica_migration="no", **links)
@@ -213,6 +214,7 @@ def test_a_wiped_primary_does_not_redirect_clients_to_itself(endpoint):
 
 @pytest.mark.parametrize(("shards", "loss"), [(3, 0), (3, 0.1), (5, 0)])
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.ci_cases(3)
 def test_writes_resume_within_a_node_timeout_after_all_primaries_restart_empty(shards, loss, seed):
     shard = Shard(shards, seed=seed, cluster_write_acks="1", cluster_node_timeout="5000")
     for key in range(40):

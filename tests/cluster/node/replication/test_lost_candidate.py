@@ -58,6 +58,7 @@ all_kinds = pytest.mark.parametrize(("is_sharded", "acks"), [(False, 0), (False,
 
 
 @all_kinds
+@pytest.mark.ci_cases(2)
 def test_a_crashed_candidate_is_passed_over_at_once(is_sharded, acks):
     shard = five_voters(is_sharded, acks)
     candidate = candidate_after(shard, votes=1)
@@ -66,6 +67,7 @@ def test_a_crashed_candidate_is_passed_over_at_once(is_sharded, acks):
 
 
 @all_kinds
+@pytest.mark.ci_cases(2)
 def test_a_suspended_candidate_is_passed_over_and_serves_nothing_when_it_resumes(is_sharded, acks):
     shard = five_voters(is_sharded, acks)
     candidate = candidate_after(shard, votes=1)

@@ -33,6 +33,7 @@ def test_a_rolling_restart_with_handovers_marks_no_node_as_failed(acks):
 @pytest.mark.parametrize("failover", [False, True])
 @pytest.mark.parametrize("gap_ms", [0, 5, 300])
 @pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.ci_cases(4)
 def test_all_nodes_stop_and_start_one_after_the_other(failover, gap_ms, order):
     shard = fast(**AOF)
     terminate(shard, *shard.hosts[::order], failover=failover, gap_ms=gap_ms)

@@ -53,6 +53,7 @@ def assert_waits_for_the_primary(shard):
 @in_both_modes
 @pytest.mark.parametrize("count", [3, 5])
 @pytest.mark.parametrize("with_primary", [False, True])
+@pytest.mark.ci_cases(4)
 def test_any_majority_serves_and_the_others_rejoin(settings, count, with_primary):
     shard = Unsharded(count, cluster_replicas=str(count - 1), **settings)
     shard.until(lambda: len(shard.voters()) == count, 20_000)

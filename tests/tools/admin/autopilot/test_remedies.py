@@ -161,6 +161,7 @@ def test_a_busy_node_is_checked_and_its_script_ends_as_advised(starling, kind, s
 @pytest.mark.parametrize("kind", [Unsharded, Shard])
 @pytest.mark.parametrize("fault", ["save", "full", "hanging-fsync"])
 @pytest.mark.parametrize("part", ["Hand over", "Repair", "without the disk"])
+@pytest.mark.ci_cases(6)
 def test_each_remedy_for_a_disk_brings_writes_back(starling, kind, fault, part):
     cluster = kind(cluster_sick_failover="no", appendonly="no" if fault == "save" else "yes")
     cluster.run(2000)

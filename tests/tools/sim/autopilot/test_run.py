@@ -29,12 +29,14 @@ def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
 
 @pytest.mark.parametrize("seed", range(1, 5))
 @pytest.mark.slow
+@pytest.mark.ci_cases(1)
 def test_the_invariants_hold(seed):
     assert try_autopilot(seed).reason == ""
 
 
 @pytest.mark.parametrize("seed", [3, 11])
 @pytest.mark.slow
+@pytest.mark.ci_cases(1)
 def test_the_invariants_hold_in_an_unsharded_cluster(seed):
     assert try_autopilot(seed, unsharded=True).reason == ""
 

@@ -30,6 +30,7 @@ SEEDS_AT_ONCE = 20
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_AT_ONCE))
+@pytest.mark.ci_cases(1)
 def test_random_faults_violate_no_invariant(first: int) -> None:
     seeds = range(first, first + SEEDS_AT_ONCE)
     assert [broken for broken in map(try_seed, seeds) if broken is not None] == []

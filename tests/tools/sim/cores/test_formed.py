@@ -32,6 +32,7 @@ def simulated_partition(seed: int) -> CoreCluster:
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.ci_cases(2)
 def test_loaded_partition_matches_a_simulated_one(seed: int) -> None:
     simulated = simulated_partition(seed)
     loaded = CoreCluster(seed)

@@ -27,9 +27,10 @@ from tests.support.seeds import known_first
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("first", [1, 6])
-def test_no_acknowledged_write_is_lost(first):
-    outcomes = [try_history(seed) for seed in range(first, first + 5)]
+@pytest.mark.parametrize("seeds", [range(1, 4), range(4, 11)], ids=str)
+@pytest.mark.ci_cases(1)
+def test_no_acknowledged_write_is_lost(seeds):
+    outcomes = [try_history(seed) for seed in seeds]
     assert [(each.seed, each.reason) for each in outcomes if each.is_broken] == []
     assert sum(each.appends.acknowledged for each in outcomes) > 50
 

@@ -40,6 +40,7 @@ def assert_no_data_lost(run):
 @with_and_without_acks
 @pytest.mark.parametrize("how", ["crash", "manual"])
 @pytest.mark.parametrize("sides", ["source", "target", "source target", "target source"])
+@pytest.mark.ci_cases(6)
 def test_moved_keys_are_served_after_a_failover(acks, how, sides):
     run = half_moved(acks)
     for side in sides.split():
@@ -227,6 +228,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
 @pytest.mark.parametrize("new_shard", [False, True])
 @pytest.mark.parametrize("side", ["source", "target"])
 @pytest.mark.parametrize("delay_ms", [0, 1, 2, 4])
+@pytest.mark.ci_cases(8)
 def test_a_crash_during_setslot_node_loses_nothing(acks, new_shard, side, delay_ms):
     run = half_moved(acks, new_shard=new_shard)
     assert run.migrate(OTHER) == b"OK"
