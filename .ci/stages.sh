@@ -1,7 +1,7 @@
 # Runs the stages of .ci/run, and prints their times at the end. A failed stage fails the run, but the later stages
 # still run, so that one run shows all failures.
 
-logs=$(mktemp -d)
+logs=$(mktemp -d) started=() failed=0
 
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
@@ -9,22 +9,26 @@ minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 required() {
     local began=$SECONDS status=0 result=passed
     echo "=== $*"
-    nice -n "${niceness:-0}" "$@" || { status=$? result=FAILED; }
+    "$@" || { status=$? result=FAILED; }
     printf '%6s %6s  %s  %s\n' "$(minutes $began)" "$(minutes $((SECONDS - began)))" $result "$*" | tee -a "$logs/times"
     return $status
 }
 
-stage() { required "$@" || true; }
+stage() { required "$@" || failed=1; }
 
 # Runs a stage on the CPU time that the others leave. Its output is held back until `join`.
 background() {
-    set -m # With a process group of its own, Ctrl-C can stop all of its processes.
-    niceness=15 stage "$@" </dev/null >"$(mktemp "$logs/XXXX.log")" 2>&1 &
-    set +m
+    # Linux shares the CPU among sessions first, and each node has its own, so the stage needs a session with a low
+    # priority. That also lets `finish` interrupt all of its processes.
+    env --default-signal=INT logs="$logs" SECONDS=$SECONDS nice setsid bash -c "$(declare -f minutes required)"'
+        [ ! -w /proc/self/autogroup ] || echo 10 >/proc/self/autogroup
+        required "$@"' bash "$@" </dev/null >"$(mktemp "$logs/XXXX.log")" 2>&1 &
+    started+=($!)
 }
 
 join() {
-    wait
+    for job in "${started[@]}"; do wait "$job" || failed=1; done
+    started=()
     find "$logs" -name '*.log' -exec cat {} \; -delete
 }
 
@@ -35,8 +39,7 @@ finish() {
     printf '\n%6s %6s\n' start time
     sort -t: -k1,1n -k2,2n "$logs/times"
     printf '%13s  in total\n' "$(minutes $SECONDS)"
-    if grep -q FAILED "$logs/times"; then status=1; fi
     rm -r "$logs"
-    exit $status
+    exit $((status ? status : failed))
 }
 trap finish EXIT
