@@ -89,7 +89,7 @@ test-processes: check-compiled
 	$(STAGE) -n $(call workers,3) $(COMPILED_TESTS) $(addprefix --ignore=,$(SIMULATED))
 
 test-pure-python: $(STAMP)
-	$(PURE_PYTHON) $(STAGE) -n $(call workers,2) -m "slow and both_builds and not release"
+	$(PURE_PYTHON) $(STAGE) -n $(call workers,2) -m "slow and both_builds and not release" -k "not redis-server"
 
 test-portable: $(STAMP)
 	$(PORTABLE) $(STAGE) -n $(call workers,2) -m "portable and not release" tests/e2e

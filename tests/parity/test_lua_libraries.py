@@ -22,6 +22,8 @@ from tests.support.frames import parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
+pytestmark = pytest.mark.both_builds
+
 CASES = int(os.environ.get("STARLING_PARITY_LUA_CASES", "600"))
 FIRST_SEED = int(os.environ.get("STARLING_PARITY_SEED", "0"))
 CASES_PER_SCRIPT = 200

@@ -11,7 +11,7 @@ from starling.protocol.resp.primitives import encode_command
 from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.parity
+pytestmark = [pytest.mark.parity, pytest.mark.both_builds]
 MEGABYTE = 1 << 20
 LARGE = b"x" * MEGABYTE
 
