@@ -22,7 +22,7 @@ from starling.cluster.node.shared.own_values import Part
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
 
 
-class Membership(NamedTuple):
+class MemberIds(NamedTuple):
     """The ids of this node and of the other members."""
 
     me: str
@@ -30,7 +30,7 @@ class Membership(NamedTuple):
     failed: Sequence[str]
 
 
-def own_edits(own: OwnState, content: Content, members: Membership) -> dict[Key, bytes | None]:
+def own_edits(own: OwnState, content: Content, members: MemberIds) -> dict[Key, bytes | None]:
     """Returns the node's edits, with the undated values that another member has found to be edits."""
     found, lists = decision.edits(own, content), [listed_edits(content, each) for each in members.live]
     for key, value in decision.undated(own, content) if any(lists) else ():
@@ -41,7 +41,7 @@ def own_edits(own: OwnState, content: Content, members: Membership) -> dict[Key,
 
 
 def choose(
-    own: OwnState, content: Content, members: Membership, edits: Mapping[Key, bytes | None]
+    own: OwnState, content: Content, members: MemberIds, edits: Mapping[Key, bytes | None]
 ) -> tuple[list[Key], list[bytes]]:
     """Returns the edits to share now, in order, and the tokens that list the rest."""
     lists, adopted, tokens = [listed_edits(content, each) for each in members.live], [], []
@@ -70,7 +70,7 @@ def _is_agreed(
 
 
 def updated_lists(
-    content: Content, members: Membership, local: Iterable[Key], tokens: list[bytes]
+    content: Content, members: MemberIds, local: Iterable[Key], tokens: list[bytes]
 ) -> dict[Key, bytes | None]:
     """Returns the entries that list this node's `local` changes and edits, and drop former members' lists."""
     listed = b" ".join([b"local@%d" % content.get(*key).version for key in sorted(local)] + tokens) or None
@@ -79,7 +79,7 @@ def updated_lists(
     return dict.fromkeys(_abandoned_lists(content, members)) | {edits_key(members.me): listed}
 
 
-def _abandoned_lists(content: Content, members: Membership) -> Iterator[Key]:
+def _abandoned_lists(content: Content, members: MemberIds) -> Iterator[Key]:
     in_use = set(map(edits_key, (members.me, *members.live, *members.failed)))
     for key, entry in content.entries.items():
         if key[0] == Kind.INTERNAL and key[1].startswith(EDITS_PREFIX) and entry.value and key not in in_use:

@@ -1,7 +1,8 @@
 """Decides whether a new part of a node's configuration was written after the shared value that it rivals.
 
-The node reads its files whenever the shared state changes, so what it finds new in them later is later. That
-needs no clock. Where it could not watch, as with flags, a value is later unless the cluster has replaced it.
+The node reads its files whenever the shared state changes. Whatever is new at the next read was therefore
+written after that change, which needs no clock. Where the node could not watch, as with flags, a value counts
+as later unless the cluster has replaced it.
 
 A modification time would not do: it covers a whole file, and clocks differ.
 """
@@ -24,7 +25,7 @@ from starling.cluster.node.shared.own_state import (
 from starling.cluster.node.shared.own_values import OFF, Fingerprints, Part, rival, whole_fingerprint
 
 
-class Found(NamedTuple):
+class ChangedPart(NamedTuple):
     """A part of the configuration, whose fingerprints `items` differ from the `last` ones."""
 
     key: Key
@@ -39,7 +40,7 @@ class Found(NamedTuple):
     """For requirepass, the passwords of the `user default` line that it follows."""
 
 
-def date(content: Content, found: Found) -> Dated:
+def date(content: Content, found: ChangedPart) -> Dated:
     version, shared = version_of(content, found.key), shared_parts(content, found.key)
     if not version:
         return Dated(found.items, version, replaces=found.line)
@@ -50,7 +51,7 @@ def date(content: Content, found: Found) -> Dated:
     return _date_edit(found, version, shared, former(content, rival(found.key)))
 
 
-def _date_restored(found: Found, version: int, shared: Sequence[str]) -> Dated:
+def _date_restored(found: ChangedPart, version: int, shared: Sequence[str]) -> Dated:
     """Config management may have undone a save. Not even ACL LOAD lets that restore a login."""
     adds_login = found.part != Part.VALUE and found.items != OFF and not set(found.items) <= set(shared)
     if found.is_seen and found.key[0] == Kind.USER and not adds_login:
@@ -58,7 +59,7 @@ def _date_restored(found: Found, version: int, shared: Sequence[str]) -> Dated:
     return Dated(found.items)
 
 
-def _date_edit(found: Found, version: int, shared: Fingerprints, history: list[str]) -> Dated:
+def _date_edit(found: ChangedPart, version: int, shared: Fingerprints, history: list[str]) -> Dated:
     valid = shared.get(found.part, ())
     left_over, is_seen = _compare_with_last(found, version, valid)
     replaced = set() if is_seen else set(history)
@@ -68,19 +69,19 @@ def _date_edit(found: Found, version: int, shared: Fingerprints, history: list[s
     return Dated(found.items, version, retired=sorted(retired), replaces=found.line or valid)
 
 
-def _compare_with_last(found: Found, version: int, valid: Sequence[str]) -> tuple[set[str], bool]:
+def _compare_with_last(found: ChangedPart, version: int, valid: Sequence[str]) -> tuple[set[str], bool]:
     """Returns the items that are left over from before the shared value, and whether the rest is later."""
     last = found.last
     if last is None:
         return set(), found.is_seen
     if last.version != version or not last.is_certain:
         return set(last.fingerprints), found.is_seen
-    # The latest change was an edit too. Of a user, only that edit can be rolled back.
+    # The latest change was an edit too. A user may return to what that edit replaced, but to nothing older.
     may_return = rival(found.key)[0] != Kind.USER or set(found.items) <= {*last.replaces, *valid}
     return set(last.retired), found.is_seen or may_return
 
 
-def _has_nothing_new(found: Found, left_over: set[str], replaced: set[str], retired: set[str]) -> bool:
+def _has_nothing_new(found: ChangedPart, left_over: set[str], replaced: set[str], retired: set[str]) -> bool:
     items = set(found.items)
     if not items:
         return NO_PASSWORDS in replaced and found.last is None

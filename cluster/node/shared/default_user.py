@@ -17,7 +17,7 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
 
 
 def sources(key: Key) -> tuple[Key, ...]:
-    """Returns the own values that rival a shared entry."""
+    """Returns the own values that rival a shared entry, in the order in which they must be outdated."""
     return (key, REQUIREPASS) if key == DEFAULT_USER else (key,)
 
 

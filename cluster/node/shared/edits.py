@@ -52,7 +52,7 @@ def _name(key: Key, part: Part) -> str:
 
 
 class EditTracker:
-    """Keeps the dates in `file` true. `configuration` is what the files had when they were last readable."""
+    """Maintains the dates in `file`. `configuration` is what the files had when they were last readable."""
 
     def __init__(
         self,
@@ -89,7 +89,9 @@ class EditTracker:
         if overwritten is not None:
             self._saved_users.get(key, {}).pop(part, None)
         line = default_user.loaded_line(self.state) if key == REQUIREPASS and self._file.was_readable else ()
-        return dating.date(self._content, dating.Found(key, part, items, last, is_seen, overwritten, line))
+        return dating.date(
+            self._content, dating.ChangedPart(key, part, items, last, is_seen, overwritten, line)
+        )
 
     def _keys(self, kind: Kind) -> list[Key]:
         return [key for key in {**self._file.loaded, **self._file.written} if key[0] == kind]
@@ -250,6 +252,7 @@ class EditTracker:
             return
         if keys := outdating.changed_keys(before, content):
             self.read_files()
+        # The decision on requirepass depends on the new dates of the `user default` line before it.
         for key in (key for key in keys if key in file.loaded or key in file.written):
             value = in_force(rival(key))
             kept = outdating.survivors(self.state, content, key, value, node_id, keeps_parts=keeps_parts)

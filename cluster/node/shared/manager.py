@@ -21,7 +21,7 @@ from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared import decision
 from starling.cluster.node.shared.admission import ClientAdmission
-from starling.cluster.node.shared.adoption import Membership
+from starling.cluster.node.shared.adoption import MemberIds
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.history import untouched_parts
@@ -169,7 +169,7 @@ class SharedManager:
         others = self._core.members.others
         live = [peer.node_id for peer in others if not peer.failed]
         failed = [peer.node_id for peer in others if peer.failed]
-        self._precedence.plan_adoption(Membership(self._core.me.node_id, live, failed), local, draft)
+        self._precedence.plan_adoption(MemberIds(self._core.me.node_id, live, failed), local, draft)
 
     # Applying
 

@@ -8,7 +8,7 @@ from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared import decision, default_user, outdating
-from starling.cluster.node.shared.adoption import Membership, choose, own_edits, updated_lists
+from starling.cluster.node.shared.adoption import MemberIds, choose, own_edits, updated_lists
 from starling.cluster.node.shared.edits import EditTracker
 from starling.cluster.node.shared.history import ADOPTED, Replacement, history_entry, replaced_key
 from starling.cluster.node.shared.own_file import OwnFile
@@ -111,7 +111,7 @@ class Precedence:
     def wanted(self, content: Content, key: Key) -> bytes | None:
         return decision.wanted(self.tracker.state, content, key)
 
-    def plan_adoption(self, members: Membership, local: Iterable[Key], draft: Draft) -> None:
+    def plan_adoption(self, members: MemberIds, local: Iterable[Key], draft: Draft) -> None:
         """Shares the edits that all other live members list too, and lists the rest and `local` changes."""
         edits = own_edits(self.tracker.state, draft.content, members)
         if REQUIREPASS in edits or (edits and members.failed):
