@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-import os
+import atexit
 import signal
 import subprocess
-import tempfile
-import weakref
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from starling.hot_path import FORM, VARIABLE
+from starling.tools.testing.workspace import Workspace
 from starling.tools.up import processes
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
@@ -37,16 +38,23 @@ def output_of(*command: str | Path, code: int | None = 0, timeout_s: float = 280
     return done.stdout
 
 
+@cache
+def _logs() -> Path:
+    """Returns the folder for the output of nodes. If pytest is killed, its janitor kills those nodes."""
+    workspace = Workspace(None, "*.log")
+    workspace.open()
+    atexit.register(workspace.close)
+    return workspace.path
+
+
 class Process:
     """A node process. It comes from a fork server, unless it has its own stdin, environment or command."""
 
     def __init__(self, folder, arguments, stdin="", environment=None, command=None) -> None:
         folder.mkdir(exist_ok=True)
         # Tests list the node's folder and make it read-only, so the output goes elsewhere.
-        descriptor, name = tempfile.mkstemp(prefix="starling-", suffix=".log")
-        os.close(descriptor)
-        self._output = Path(name)
-        weakref.finalize(self, self._output.unlink)
+        self._output = _logs() / f"{uuid4()}.log"
+        self._output.touch()
         if processes.CAN_FORK and not (stdin or environment or command):
             self.process = fork_node([*NODE_COMMAND, *arguments], folder, self._output, _ENVIRONMENT)
             return
