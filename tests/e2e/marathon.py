@@ -90,8 +90,7 @@ def kills(cluster: RunningCluster, rounds: int) -> bool:
     print(f"{len(found.lost_s)} acknowledged writes gone, of the last seconds before a kill: {found.lost_s}")
     slowest_s = max(kill.takeover_s for kill in found.kills)
     print(f"slowest takeover {slowest_s:.2f} s")
-    too_old = [before_s for before_s in found.lost_s if not 0 <= before_s < scenarios.REPLICATION_LAG_S]
-    return slowest_s <= 3.0 and not too_old
+    return slowest_s <= 3.0 and not found.wrongly_lost
 
 
 def pause(cluster: RunningCluster, pause_s: float) -> bool:

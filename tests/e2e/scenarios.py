@@ -22,9 +22,6 @@ from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
 from tests.support.waiting import repeating, until
 
-REPLICATION_LAG_S = 1.0
-"""Replication is asynchronous, so a write acknowledged within this time before a kill may be lost."""
-
 
 def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[LoadStats, dict[str, float]]:
     """`starling reshard` moves slots and `redis-cli --cluster reshard` moves them back, under load."""
@@ -46,6 +43,7 @@ class Kill:
 
     port: int
     successor_port: int
+    at_s: float
     takeover_s: float
     """Seconds from the kill until the replica served."""
     healthy_s: float
@@ -62,6 +60,8 @@ class Kills:
     stats: LoadStats = field(default_factory=LoadStats)
     lost_s: list[float] = field(default_factory=list)
     """For each lost write, the seconds between its acknowledgement and the next kill."""
+    wrongly_lost: list[str] = field(default_factory=list)
+    """The lost keys whose write had reached the replica before a kill, or came after the failover."""
 
 
 def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills:
@@ -69,14 +69,21 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
     times.
     """
     choice, found, killed_s = random.Random(seed), Kills(), []
+    unsafe_spans = []
     with Load(cluster.redis) as load:
         for _ in range(rounds):
             load.wait_for_writes(100)
-            killed_s.append(time.monotonic())
-            found.kills.append(kill_one(cluster, choice.choice(cluster.primaries())))
-    found.stats = load.stats
-    found.lost_s = [
-        min((k - at_s for k in killed_s if k >= at_s), default=-1.0) for at_s in load.lost().values()
+            victim, replicated_s = choice.choice(cluster.primaries()), time.monotonic()
+            marker = [("SET", key_in(victim.slots), "marker"), ("WAIT", 1, 1000)]
+            client = cluster.client(victim.address[1])
+            until("the replica's ack", lambda client=client, marker=marker: client.call_all(marker)[1])
+            found.kills.append(kill := kill_one(cluster, victim))
+            killed_s.append(kill.at_s)
+            unsafe_spans.append((replicated_s, kill.at_s + kill.takeover_s))
+    found.stats, lost = load.stats, load.lost()
+    found.lost_s = [min((k - at_s for k in killed_s if k >= at_s), default=-1.0) for at_s in lost.values()]
+    found.wrongly_lost = [
+        key for key, at_s in lost.items() if not any(first <= at_s <= last for first, last in unsafe_spans)
     ]
     return found
 
@@ -96,7 +103,7 @@ def kill_one(cluster: RunningCluster, primary: Member, *, with_write: bool = Tru
     cluster.restart(port)
     until("the killed node to be a replica", lambda: cluster.myself(port).primary_id == successor.id)
     cluster.wait_until_ok(60)
-    return Kill(port, successor_port, takeover_s, healthy_s)
+    return Kill(port, successor_port, started_s, takeover_s, healthy_s)
 
 
 def kill_under_writers(
@@ -152,10 +159,12 @@ class OwnershipMonitor(ExitStack):
         self.enter_context(repeating(self._poll, 0.02))
 
     def _poll(self) -> None:
+        answers = 0
         for client in self._clients:
             with suppress(AdminError):
                 self._check(client.address[1], view(client))
-        self.rounds += 1
+                answers += 1
+        self.rounds += answers > len(self._clients) // 2
 
     def _check(self, port: int, members: list[Member]) -> None:
         news = [member for member in members if member.is_primary and self._is_news(port, member)]
@@ -213,4 +222,6 @@ def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
         until("the old primary to step down", lambda: cluster.myself(port).primary_id == successor.id)
         step_down_s = time.monotonic() - resumed_s
         cluster.wait_until_ok()
+        due = monitor.rounds + 5
+        until("polls that most nodes answer", lambda: monitor.rounds > due)
     return Pause(takeover_s, step_down_s, monitor.violations, monitor.rounds)

@@ -101,7 +101,7 @@ def test_a_rolling_restart_causes_no_errors(cluster: RunningCluster) -> None:
 def test_a_killed_primary_is_replaced(cluster: RunningCluster) -> None:
     found = scenarios.kill_primaries(cluster, rounds=1)
     assert len(found.kills) == 1
-    assert all(0 <= before_s < scenarios.REPLICATION_LAG_S for before_s in found.lost_s)
+    assert found.wrongly_lost == []
     assert cluster.health().is_healthy
 
 

@@ -94,8 +94,8 @@ def _kill_under_load(crashing: Server, writers: list[Writer], delay_s: float) ->
         writer.start()
     until("some writes", lambda: all(len(writer.acknowledged) > 20 for writer in writers))
     time.sleep(delay_s)
+    killed_s = time.monotonic()  # kill() also waits for the exit, which is slow on a busy machine.
     crashing.kill()
-    killed_s = time.monotonic()
     for writer in writers:
         writer.join()
     return killed_s

@@ -27,11 +27,11 @@ from starling.extending import command
 
 @command("SPIN", "key file seconds:integer", group="generic", since="1.0.0", flags="WRITE", keys="RW UPDATE")
 def spin(ctx, key, file, seconds):
-    """Sets the key, creates the file to signal its start, uses CPU for `seconds`, and sets the key again."""
+    """Sets the key, creates the file, uses CPU for `seconds` or until the file is gone, and sets the key."""
     ctx.db.put(key, b"half done")
     pathlib.Path(file.decode()).touch()
     now_ms, ends = ctx.now_ms, time.monotonic() + int(seconds)
-    while time.monotonic() < ends:
+    while time.monotonic() < ends and pathlib.Path(file.decode()).exists():
         sum(range(1000))
     ctx.db.put(key, b"done")
     return ctx.now_ms - now_ms
@@ -126,8 +126,10 @@ def test_a_write_interrupted_by_a_takeover_is_not_acknowledged(cluster, tmp_path
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
     call(primary, "SET", "k", "before")
     with ThreadPoolExecutor() as pool:
-        reply = spin(pool, primary, tmp_path, 3)
+        reply = spin(pool, primary, tmp_path, 50)
         replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER")
+        until("the promotion", lambda: replica.admin.call("ROLE")[0] == b"master")
+        (tmp_path / "begun").unlink()
         with pytest.raises(redis.RedisError):
             reply.result()
     cluster.wait_ok()

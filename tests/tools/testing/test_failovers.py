@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 
 import pytest
+import redis
 
 from starling.testing import Cluster, Node
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
@@ -26,16 +28,15 @@ def pause(cluster: Cluster, node: Node) -> None:
 
 
 @pytest.mark.parametrize("number", range(COUNT))
-@pytest.mark.ci_cases(2)
 def test_no_acknowledged_write_is_lost(starling_cluster: Cluster, number: int) -> None:
     inject_fault = (kill, pause, cut_off)[number % 3]
     key = f"order:{number}"
     primary = starling_cluster.primary_of(key)
     with starling_cluster.client(socket_timeout=1) as client:
-        client.set(key, "taken")
+        until("the write", lambda: client.set(key, "taken"), despite=redis.TimeoutError)
         with starling_cluster.writes() as writes:
             inject_fault(starling_cluster, primary)
             starling_cluster.wait_failover()
             assert starling_cluster.primary_of(key) is not primary
-            assert client.get(key) == b"taken"
+            assert until("a reply", lambda: [client.get(key)], despite=redis.TimeoutError) == [b"taken"]
     assert not writes.lost
