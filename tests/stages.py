@@ -41,11 +41,12 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     _limit_cases(items)
     for item in items:
-        if item.path.parent.name == "e2e":
-            # Each file runs on one worker, so that its tests share their cluster.
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
         if is_slow := _is_slow(item):
             item.add_marker(pytest.mark.slow)
+        # The tests of an end-to-end file share their cluster. Quick tests are grouped because xdist's
+        # scheduling time grows with the square of the number of groups.
+        if item.path.parent.name == "e2e" or not (is_slow or item.get_closest_marker("xdist_group")):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
         if differs_by_build(item.path, is_slow=is_slow):
             item.add_marker(pytest.mark.both_builds)
 

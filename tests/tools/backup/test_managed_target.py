@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import NO_AUTH
 from starling.tools.backup import functions
@@ -10,6 +12,8 @@ from starling.tools.backup.target import Target
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 from tests.support.managed import stable_cluster
+
+pytestmark = pytest.mark.e2e
 
 ENTRY = ("10.0.0.1", PORT)
 LIBRARIES = {"l": b"#!lua name=l\nredis.register_function('f', function() return 1 end)"}

@@ -14,6 +14,8 @@ from starling.tools.backup.subcommands import BACKUP_RULES
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at, field
 
+pytestmark = pytest.mark.e2e
+
 RULES = (
     "on >pw ~app:* +@all -@dangerous",
     ">a >b ~b ~a +@read +@write +@connection -@dangerous -hgetall +config|get (~x +get +@list)",

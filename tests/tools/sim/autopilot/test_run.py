@@ -77,6 +77,7 @@ def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_mo
     assert is_violated("one-step", "scale")
 
 
+@pytest.mark.slow
 def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
     monkeypatch.setattr(Witnesses, "is_majority", lambda _self, _answers, **_: True)
     assert is_violated("agreed-first", "scale")
