@@ -16,7 +16,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: up down compiled wheels peers parity failovers power-cuts lint docs sim model bench bench-workloads clean
 .PHONY: test test-all test-simulated test-processes test-pure-python test-portable test-containers test-sanitizers
-.PHONY: test-release check-compiled check-stages container-downloads
+.PHONY: test-release check-compiled check-stages container-downloads sanitized
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
@@ -106,18 +106,22 @@ container-downloads: $(STAMP)
 check-stages: $(STAMP)
 	$(BIN)/python -m pytest --check-records=build/stages -m "not release" tests tests/containers
 
-# Runs every test on both builds, and the end-to-end tests once more as test-portable does. The variables turn on
-# the tests and cases that are otherwise skipped for their length. A failed step does not stop the later ones.
+# Runs every test on both builds, and the end-to-end tests once more as test-portable does. LONG_TESTS turns on the
+# tests and cases that are otherwise skipped for their length. A failed step does not stop the later ones, and the
+# last one fails if a test ran in none.
 LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
+release_step = $2 --timeout=1800 --record=build/release/$1.json || failed="$$failed $1"
 test-release: export STARLING_PARITY_COMMANDS ?= 5000
-test-release: $(STAMP) compiled peers
+test-release: $(STAMP) compiled sanitized peers
 	$(MAKE) check-compiled
+	rm -rf build/release
 	failed=; \
-	$(LONG_TESTS) $(MAKE) test-all || failed="$$failed compiled"; \
-	$(PURE_PYTHON) $(MAKE) test-all || failed="$$failed pure-python"; \
-	$(PORTABLE) $(MAKE) test-all WORKERS=2 TESTS=tests/e2e || failed="$$failed portable"; \
-	STARLING_KUBERNETES_ALL=1 $(MAKE) test-containers || failed="$$failed containers"; \
-	$(MAKE) test-sanitizers || failed="$$failed sanitizers"; \
+	$(call release_step,compiled,$(LONG_TESTS) $(PYTEST) -n $(WORKERS)); \
+	$(call release_step,pure-python,$(PURE_PYTHON) $(PYTEST) -n $(WORKERS)); \
+	$(call release_step,portable,$(PORTABLE) $(PYTEST) -n 2 tests/e2e); \
+	$(call release_step,containers,STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 tests/containers); \
+	$(call release_step,sanitizers,$(SANITIZED_PYTEST) $(SANITIZED_TESTS)); \
+	$(BIN)/python -m pytest --check-records=build/release tests tests/containers || failed="$$failed records"; \
 	[ -z "$$failed" ] || { echo "Failed steps:$$failed"; exit 1; }
 
 # Builds the compiled modules with AddressSanitizer and UndefinedBehaviorSanitizer into build/sanitized/, and runs
@@ -132,10 +136,13 @@ SANITIZED_TESTS := tests/protocol tests/cluster/store tests/cluster/commands tes
 SANITIZED := STARLING_HOT_PATH=sanitized PYTHONMALLOC=malloc \
     LD_PRELOAD=$$($(CC) -print-file-name=libasan.so):libstdc++.so.6 \
     ASAN_OPTIONS=detect_leaks=0:allocator_may_return_null=1 UBSAN_OPTIONS=print_stacktrace=1
-test-sanitizers: $(STAMP)
+SANITIZED_PYTEST := $(SANITIZED) $(PYTEST) -n $(WORKERS) --capture=sys
+sanitized: $(STAMP)
 	STARLING_HOT_PATH=sanitized $(BIN)/python setup.py --quiet build_ext --inplace
 	$(SANITIZED) $(BIN)/python -c 'import starling; assert starling.IS_COMPILED'
-	$(SANITIZED) $(PYTEST) -n $(WORKERS) --capture=sys $(or $(TESTS),$(SANITIZED_TESTS))
+
+test-sanitizers: sanitized
+	$(SANITIZED_PYTEST) $(or $(TESTS),$(SANITIZED_TESTS))
 
 # A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
 # The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.
