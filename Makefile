@@ -99,9 +99,9 @@ test-portable: $(STAMP)
 test-containers: $(STAMP)
 	$(STAGE) -n 2 $(if $(STARLING_KUBERNETES_ALL),,-m "not release") tests/containers
 
-# Downloads ahead of time what test-containers would.
+# Downloads ahead of time what test-containers needs. That target tries again if this fails.
 container-downloads: $(STAMP)
-	$(BIN)/python -m tests.containers.prefetch
+	-$(BIN)/python -m tests.containers.prefetch
 
 check-stages: $(STAMP)
 	$(BIN)/python -m pytest --check-records=build/stages -m "not release" tests tests/containers
