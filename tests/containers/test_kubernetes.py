@@ -161,6 +161,7 @@ def test_restarts_keep_both_passwords_and_a_rollback_restores_the_old_one(releas
     assert_nothing_is_lost(report)
 
 
+@pytest.mark.release
 def test_scaling_to_five_shards_and_back_restarts_no_pod(release, report):
     pods, secret = release.pods(), release.get("secret", NAME)["data"]
     release.upgrade("shards=5")

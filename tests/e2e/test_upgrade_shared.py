@@ -73,7 +73,7 @@ def make_history(cluster):
     ids=["unsharded", "sharded"],
 )
 @pytest.mark.parametrize("release", releases.SHARING, ids=lambda commit: commit[:8])
-@pytest.mark.ci_cases(2)
+@pytest.mark.ci_cases(3)
 def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(
     tmp_path, by_tls, kind, shape, release
 ):

@@ -11,7 +11,7 @@ from starling.protocol.resp.primitives import encode_command
 from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.parity, pytest.mark.both_builds]
+pytestmark = pytest.mark.parity
 MEGABYTE = 1 << 20
 LARGE = b"x" * MEGABYTE
 
@@ -39,6 +39,7 @@ that the memory is freed.
 """
 
 
+@pytest.mark.both_builds
 def test_disconnected_clients_leave_no_memory(server: ServerProcess) -> None:
     server.ok("SET", "key", LARGE)
     before = used(server)
@@ -59,6 +60,7 @@ def test_a_first_key_costs_little(server: ServerProcess, database: int) -> None:
     assert used(server) < before + 300_000
 
 
+@pytest.mark.both_builds
 def test_deleted_keys_free_their_memory(server: ServerProcess) -> None:
     before, count = used(server), 20_000
     names = [b"key%d" % number for number in range(count)]
@@ -76,6 +78,7 @@ FLUSHES = {
 }
 
 
+@pytest.mark.both_builds
 def test_flushes_free_their_memory(server: ServerProcess) -> None:
     server.ok("SET", "key", LARGE)
     before = used(server)
@@ -110,6 +113,7 @@ def test_collections_that_have_shrunk_keep_little(server: ServerProcess) -> None
     until("the memory of what has gone", lambda: used(server) < before + 12 * MEGABYTE)
 
 
+@pytest.mark.both_builds
 def test_a_script_retains_no_arguments_or_replies(server: ServerProcess) -> None:
     server.do("EVAL", "return 1", 0)
     before = used(server)

@@ -35,6 +35,7 @@ def test_scene_names_in_the_http_api_are_stable() -> None:
 
 
 @pytest.mark.parametrize("name", [page.name for page in PAGES])
+@pytest.mark.ci_cases(2)
 def test_each_scene_of_the_course_plays_without_losing_writes(play: ClusterPlay, name: str) -> None:
     """Plays each of the dashboard's step-by-step failure demos. A step fails if the outcome that it waits for
     does not happen, so this also checks what the demo's text claims.

@@ -79,7 +79,6 @@ def edit(host, old, new, name=None):
 
 @pytest.mark.parametrize("how", ["stop", "kill", "power cut"])
 @pytest.mark.parametrize("who", ["replica", "replicas", "primary", "hosts"])
-@pytest.mark.ci_cases(6)
 def test_a_restart_needs_no_full_sync(how, who):
     nodes = Nodes(repl_ping_replica_period="1")
     nodes.primary.call("SET", "short-lived", "1", "PX", "2500")
