@@ -68,8 +68,7 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
     """Kills a random primary under load, waits for the failover and restarts it as a replica, `rounds`
     times.
     """
-    choice, found, killed_s = random.Random(seed), Kills(), []
-    unsafe_spans = []
+    choice, found, unsafe_spans = random.Random(seed), Kills(), []
     with Load(cluster.redis) as load:
         for _ in range(rounds):
             load.wait_for_writes(100)
@@ -78,9 +77,9 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
             client = cluster.client(victim.address[1])
             until("the replica's ack", lambda client=client, marker=marker: client.call_all(marker)[1])
             found.kills.append(kill := kill_one(cluster, victim))
-            killed_s.append(kill.at_s)
             unsafe_spans.append((replicated_s, kill.at_s + kill.takeover_s))
     found.stats, lost = load.stats, load.lost()
+    killed_s = [kill.at_s for kill in found.kills]
     found.lost_s = [min((k - at_s for k in killed_s if k >= at_s), default=-1.0) for at_s in lost.values()]
     found.wrongly_lost = [
         key for key, at_s in lost.items() if not any(first <= at_s <= last for first, last in unsafe_spans)
