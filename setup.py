@@ -18,7 +18,7 @@ from contextlib import chdir, suppress
 from functools import partial
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
-from shutil import copy, copytree, ignore_patterns, rmtree
+from shutil import copy, copy2, copytree, ignore_patterns, rmtree
 from textwrap import shorten
 from typing import Any
 
@@ -255,7 +255,11 @@ def staged_sources() -> Path:
     stage = ROOT / "build" / "sources"
     rmtree(stage, ignore_errors=True)
     # Cython's cache key has the path of each .pxd file. In .venv, that would differ between checkouts.
-    copytree(Path(Cython.__file__).with_name("Includes"), stage)
+    includes = Path(Cython.__file__).with_name("Includes")
+    for path in includes.rglob("*.pxd"):  # copytree() would also copy the mode of read-only folders.
+        folder = stage / path.parent.relative_to(includes)
+        folder.mkdir(parents=True, exist_ok=True)
+        copy2(path, folder)
     for name in FOLDERS:
         copytree(ROOT / name, stage / "starling" / name, ignore=ignore_patterns("__pycache__", "course"))
     copy(ROOT / "starling" / "__init__.py", stage / "starling")
