@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.server import ServerNode
@@ -29,17 +29,25 @@ class SimHost:
     """A simulated machine with a disk and at most one running node.
 
     `settings` holds config directives for this machine only. They override the cluster-wide ones from the
-    node's next start.
+    node's next start. The disk begins with `files`.
     """
 
-    def __init__(self, cluster: SimCluster, host: str, settings: dict[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        cluster: SimCluster,
+        host: str,
+        settings: dict[str, str] | None = None,
+        files: Mapping[str, bytes] | None = None,
+    ) -> None:
         self.host = host
         self.settings = settings or {}
         self.disk = SimDisk()
+        self.disk.contents.update(files or {})
         self.world: SimWorld
         self.node: ServerNode
         self._cluster = cluster
-        self._runs = 0
+        # A copy may share its original's IP address, but must not draw the same random numbers.
+        self._runs = 1000 * len(cluster.hosts) if files else 0
         self.start()
 
     def start(self) -> None:
@@ -63,13 +71,26 @@ class SimHost:
     def node_id(self) -> str:
         return self.core.me.node_id
 
+    @property
+    def port(self) -> int:
+        return int(self.settings.get("port", PORT))
+
+    def copy_directory(self) -> dict[str, bytes]:
+        """Returns all files as of this instant, without extended attributes. The node may be running."""
+        return dict(self.disk.contents)
+
+    def restore_directory(self, files: Mapping[str, bytes]) -> None:
+        """Replaces all files of a stopped node."""
+        assert not self.world.alive
+        self.disk.contents = files
+
     def crash(self) -> None:
         """Kills the node, like kill -9."""
         self.world.kill()
 
     def call(self, *args: str | bytes) -> Reply:
         """Sends one command on a new connection and returns the reply."""
-        client = self._cluster.client(self.host)
+        client = self._cluster.client(self.host, self.port)
         try:
             return client.call(*args)
         finally:
@@ -166,6 +187,14 @@ class SimCluster:
         self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
         return self.hosts[-1]
 
+    def start_copy(self, files: Mapping[str, bytes], host: str = "", **settings: str) -> SimHost:
+        """Starts a node on the result of copy_directory(), by default at a new IP address.
+
+        At the `host` of a running node, `settings` must have another `port`.
+        """
+        self.hosts.append(SimHost(self, host or f"10.0.0.{len(self.hosts) + 1}", settings, files))
+        return self.hosts[-1]
+
     def new_node(self, host: SimHost) -> ServerNode:
         return ServerNode(host.world, self.options(**host.settings))
 
@@ -179,10 +208,10 @@ class SimCluster:
             options.set(name, [value])
         return options
 
-    def client(self, host: str) -> SimClient:
+    def client(self, host: str, port: int = PORT) -> SimClient:
         """Opens a client connection to the simulated node at the IP address `host`."""
         client = SimClient(self.simulation)
-        self._client_world.connect(host, PORT, client)
+        self._client_world.connect(host, port, client)
         return client
 
     @property
@@ -270,6 +299,6 @@ class SimCluster:
                 return reply
             if not reply.startswith(b"MOVED"):
                 break
-            target = reply.split()[2].decode().rpartition(":")[0]
-            host = next(each for each in self.hosts if each.host == target)
+            target = reply.split()[2].decode()
+            host = next(it for it in (*self.alive(), *self.hosts) if f"{it.host}:{it.port}" == target)
         raise NoReplyError(repr(reply))

@@ -181,7 +181,7 @@ class DetachedSharing(Sharing):
     def open_client(self, host, port):
         return _Client(self, host if port == OWN_PORT else self._owner, port)
 
-    def client(self, address):
+    def client(self, address, _port=None):
         return self.direct(next(host for host in self.hosts if host.host == address))
 
     def owner(self):
