@@ -11,6 +11,7 @@ cdef Py_ssize_t _AHEAD_BYTES_MAX
 cdef class Annotation:
     cdef readonly object unix_s
     cdef readonly bytes position
+    cdef readonly bint is_trailer
 
 
 @cython.final

@@ -37,9 +37,11 @@ class Annotation:
 
     `unix_s` is the time in a `#TS:` line, and otherwise None. `position` is the text of a `#REPL:` line,
     which gives the replication id and offset that the file has reached, and otherwise empty.
+    `is_trailer` marks a `#SUM:` line (aof_trailers.py).
     """
 
-    def __init__(self, unix_s: int | None, position: bytes = b"") -> None:
+    def __init__(self, unix_s: int | None, position: bytes = b"", *, is_trailer: bool = False) -> None:
+        self.is_trailer = is_trailer
         self.unix_s = unix_s
         self.position = position
 
@@ -131,6 +133,8 @@ class AofReader:
         self._at += len(line) + 2
         if line.startswith(_POSITION):
             return Annotation(None, line[len(_POSITION) :])
+        if line.startswith(b"#SUM:"):
+            return Annotation(None, is_trailer=True)
         digits = line.removeprefix(_TIMESTAMP)
         return Annotation(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
 

@@ -10,6 +10,7 @@ import re
 from enum import Enum, IntEnum
 from typing import TypeAlias
 
+from starling.protocol.data_state import DataState
 from starling.protocol.values import value
 
 ANCESTORS_MAX = 8
@@ -26,6 +27,10 @@ Ancestors: TypeAlias = tuple[tuple[str, int], ...]
 """Earlier replication ids, newest first, each with the offset at which the next id replaced it."""
 
 _PART = re.compile(rb"([0-9a-f]{40}):(-1|[0-9]{1,18})")
+_STATES_OF_EARLIER_RELEASES = {
+    (each.is_complete, each.is_flawed): each
+    for each in (DataState.TORN, DataState.SUSPECT, DataState.DIVERGED, DataState.BEHIND)
+}
 
 
 @value
@@ -72,25 +77,24 @@ class Content(IntEnum):
 class DataReport:
     """Describes one node's copy of a shard's data, so that a restarted primary can find the newest copy.
 
-    `position` has its replication ids and offsets. `is_live` is True for a replica that has been in sync and
-    has lost nothing since, and False for one that may have lost writes in a restart. `is_diverged` is
-    True if the node failed to apply some of the writes before that offset. `is_durable` is True with
-    `appendfsync always`, and is not sent to other nodes. If a replica's data comes from another node than
-    its primary, `rival_epoch` is the config epoch of that node. `primary_epoch` is that of its primary, as
-    far as the replica knows. Release 1.0 sends neither.
+    `position` has its replication ids and offsets. `is_durable` is True with `appendfsync always`, and is not
+    sent to other nodes. If a replica's data comes from another node than its primary, `rival_epoch` is the
+    config epoch of that node. `primary_epoch` is that of its primary, as far as the replica knows. Release
+    1.0 sends neither. Releases up to 1.1 send only whether the `state` is complete and whether it is flawed.
     """
 
     position: Position
     content: Content
-    is_live: bool = False
-    is_diverged: bool = False
+    state: DataState = DataState.SUSPECT
     is_durable: bool = False
     rival_epoch: int = 0
     primary_epoch: int | None = None
 
     def encode(self) -> bytes:
-        numbers = self.content, self.is_live, self.is_diverged, self.rival_epoch, self.primary_epoch
-        return b" ".join((self.position.encode(), *(b"%d" % each for each in numbers if each is not None)))
+        numbers = [self.content, self.state.is_complete, self.state.is_flawed, self.rival_epoch]
+        if self.primary_epoch is not None:
+            numbers += self.primary_epoch, self.state
+        return b" ".join((self.position.encode(), *(b"%d" % each for each in numbers)))
 
 
 def parse_report(text: bytes) -> DataReport | None:
@@ -102,12 +106,12 @@ def parse_report(text: bytes) -> DataReport | None:
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
     position, content = parse_position(fields[0]), Content(int(fields[1]))
-    rival, primary = (
-        int(each) if each.isdigit() and len(each) <= 20 else None for each in [*fields, b"", b""][4:6]
+    rival, primary, number = (
+        int(each) if each.isdigit() and len(each) <= 20 else None for each in [*fields, b"", b"", b""][4:7]
     )
-    return DataReport(
-        position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=rival or 0, primary_epoch=primary
-    )
+    inferred = _STATES_OF_EARLIER_RELEASES[fields[2] == b"1", fields[3] == b"1"]
+    state = next((each for each in DataState if each == number), inferred)
+    return DataReport(position, content, state, rival_epoch=rival or 0, primary_epoch=primary)
 
 
 class Relation(Enum):
@@ -153,11 +157,22 @@ def _shared(one: Ancestors, other: Ancestors) -> list[tuple[int, int]]:
     return [(offset, offsets[name]) for name, offset in one if name in offsets]
 
 
-def is_newer(one: DataReport, other: DataReport) -> bool:
-    """Returns whether `one` describes a newer copy of a shard's data than `other`. A tie gives False.
+def is_better(one: DataReport, other: DataReport) -> bool:
+    """Returns whether `one` describes a better copy of a shard's data than `other`. A tie gives False.
 
-    The replication positions decide. If they cannot be compared, these preferences apply in order: a copy
-    that has keys, a replica that has not restarted, and the higher offset.
+    The newer copy is better, unless it alone is damaged. It then beats only a copy that may be of any age,
+    since one wrong value costs less than all writes since then.
+    """
+    if (one.state is DataState.DAMAGED) == (other.state is DataState.DAMAGED):
+        return _is_newer(one, other)
+    if one.state is DataState.DAMAGED:
+        return other.state <= DataState.SUSPECT and _is_newer(one, other)
+    return _is_newer(one, other) if one.state < DataState.DAMAGED else not is_better(other, one)
+
+
+def _is_newer(one: DataReport, other: DataReport) -> bool:
+    """The replication positions decide. If they cannot be compared, these preferences apply in order: a copy
+    that has keys, a complete one, and the higher offset.
     """
     if one.content is other.content is Content.NOTHING:
         return False
@@ -171,4 +186,4 @@ def is_newer(one: DataReport, other: DataReport) -> bool:
 
 def _preference(report: DataReport) -> tuple[int, bool, int]:
     # Offsets continue across promotions and restarts, so they are a fair guess even between unrelated ids.
-    return report.content, report.is_live, report.position.offset
+    return report.content, report.state.is_complete, report.position.offset

@@ -15,6 +15,7 @@ from starling.cluster.core.failover import missed_writes
 from starling.cluster.core.migration.atomic import admission
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
 from starling.protocol.position import Content
 
 
@@ -98,11 +99,10 @@ class CommandDispatch:
 
     def _data_loaded(self, report: reports.DataLoaded) -> None:
         self._to.atomic.inherit_replicated()
-        self._to.restored.data_loaded(report.verified)
+        self._to.restored.data_loaded(report)
         self._to.restart.data_loaded(report.data)
-        self._to.roles.set_loading(
-            report.data.content is not Content.KEYS and not self._replication.has_proven_data
-        )
+        has_data = report.data.content is Content.KEYS or report.data.state.is_complete
+        self._to.roles.set_loading(report.data.state.is_flawed or not has_data)
 
     def _take_over(self) -> None:
         """Runs CLUSTER FAILOVER TAKEOVER, which also revives an unsharded cluster without a majority."""
@@ -172,6 +172,8 @@ class CommandDispatch:
         self._management.note_keys(command.has_keys)
         self._to.step_down.status_reported(command)
         self._to.prober.announce_health(self._to.autopilot.coordinator_id)
+        state = self._replication.data.state
+        is_unusable = state.is_discarded or state.is_flawed
         # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
-        if (command.link_up or command.void or command.diverged) and not self._management.is_founding:
-            self._to.roles.set_loading(command.void or command.diverged)
+        if (is_unusable or state is DataState.CURRENT) and not self._management.is_founding:
+            self._to.roles.set_loading(is_unusable)

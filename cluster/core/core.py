@@ -33,6 +33,7 @@ from starling.cluster.core.slots.routing import Router
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.state import State
+from starling.protocol.data_state import DataStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.position import DataReport
@@ -59,11 +60,12 @@ class Core:
         port: int,
         bus_port: int,
         saved: str | None = None,
+        data: DataStatus | None = None,
     ) -> None:
         """Creates a new node, or restores one from `saved`, the text of its nodes.conf.
 
         Raises CorruptNodesConf if that text is invalid or truncated. `host` may be "" until another node
-        tells us our address.
+        tells us our address. `data` is shared with the server's replication.
         """
         loaded = nodes_format.parse(saved) if saved is not None else None
         if loaded is not None:
@@ -78,7 +80,7 @@ class Core:
             priority=settings.replica_priority, suspected=False, failed=False, no_address=False,
             reachable=True, capabilities=ALL_CAPABILITIES,
         )  # fmt: skip
-        self._open(State(Environment(settings, rng, now_ms), me, SharedView()))
+        self._open(State(Environment(settings, rng, now_ms), me, SharedView(), data or DataStatus()))
         self.outbox.emit(ClusterEvent("debug", f"Node {me.node_id} has started", "started", me.node_id))
         unsharded.warn_of_few_voters(self._env, self.outbox)
         if loaded is not None:
@@ -92,7 +94,7 @@ class Core:
     def formed(cls, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView) -> Core:
         """Creates a running member of an already formed cluster whose view is `base`, for simulations."""
         core = cls.__new__(cls)
-        core._open(State(Environment(settings, rng, now_ms), me, base))
+        core._open(State(Environment(settings, rng, now_ms), me, base, DataStatus()))
         core._components.roles.begin()
         core._components.slots.begin(base)
         core._settle()

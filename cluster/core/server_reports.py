@@ -16,14 +16,12 @@ from starling.protocol.values import value
 class ReplicationStatus:
     """The state of replication, which the server reports to the cluster state machine before each timer tick.
 
-    - `fresh_ms`: the time at which the last byte arrived from our primary. The special value 0 stands for
-      now.
+    - `link_up`: this replica receives its primary's stream, although it may still be catching up.
+    - `fresh_ms`: the last time at which it had caught up. 0 means the present moment.
     - `syncing`: a full sync is being received.
-    - `void`: the old data has been discarded for a full sync that is not loaded yet.
     - `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
       with its replicas'.
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
-    - `diverged`: this replica could not apply a command from its primary.
     - `online_replicas`: the ids of the replicas that receive this node's stream.
     - `sync_failed`: this replica's last attempt to sync has failed.
     """
@@ -32,10 +30,8 @@ class ReplicationStatus:
     link_up: bool
     fresh_ms: int
     syncing: bool = False
-    void: bool = False
     primary_is_comparing: bool = False
     ping_period_ms: int = 10_000
-    diverged: bool = False
     has_keys: bool = False
     health: NodeHealth = NodeHealth.OK
     online_replicas: tuple[str, ...] = ()
@@ -44,7 +40,7 @@ class ReplicationStatus:
 
 @value
 class DataLoaded:
-    """Reports, once at startup, the replication position of the data loaded from disk, and how much of
+    """Reports, once at startup, the position and state of the data loaded from disk, and how much of
     `Replication.saved_data` has turned out to be true of it.
     """
 

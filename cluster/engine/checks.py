@@ -369,13 +369,7 @@ def check_subscriber_mode(server: Server, request: Request) -> Reply:  # noqa: A
 
 
 def check_stale_replica(server: Server, request: Request) -> Reply:
-    replication = server.replication
-    if (
-        replication.primary is None
-        or server.options.replica_serve_stale_data
-        or replication.link_up
-        or request.every("stale")
-    ):
+    if server.options.replica_serve_stale_data or not server.replication.is_stale or request.every("stale"):
         return PASS
     return ErrorReply(b"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 
@@ -395,13 +389,11 @@ def check_loading(server: Server, request: Request) -> Reply:
 def check_data_usable(server: Server, request: Request) -> Reply:
     """Keeps clients from taking dropped data for an empty data set, and from seeing half of a script."""
     replication = server.replication
-    if replication.data_discarded:
+    if replication.data.state.is_discarded:
         uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
         return NO_USABLE_DATA if uses_data else PASS
     core = server.core
-    if core is None or replication.primary is None or not core.me.is_loading:
-        return PASS
-    if replication.link_up and replication.offset >= replication.link.primary_offset:
+    if core is None or not (replication.is_stale and core.me.is_loading):
         return PASS
     # This replica is new or has restarted empty, and would deny keys that exist.
     reads_keys = not request.any("pubsub") and keys_of(request.entry, request.argv, request.queued)

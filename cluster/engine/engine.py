@@ -163,7 +163,7 @@ class Engine:
         """Returns whether this replica can serve the request without a check for staleness or a redirect."""
         return (
             entry.only_reads
-            and self._replication.link_up
+            and not self._replication.is_stale
             and (session.readonly or not session.follows_redirects)
         )
 

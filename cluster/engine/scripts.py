@@ -314,9 +314,7 @@ class ScriptCalls:
             if server.is_sharded:
                 raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
             session.slot = _SEVERAL_SLOTS
-        is_stale = self._replication.primary is not None and not self._replication.link_up
-        if self._view is not None:
-            is_stale = self._view.is_stale
+        is_stale = self._replication.is_stale if self._view is None else self._view.is_stale
         if is_stale and not server.options.replica_serve_stale_data and not _declares(flags, "allow-stale"):
             raise CommandError(STALE)
         if reads_only and flags is not None and "no-writes" not in flags and session.kind is not Kind.PRIMARY:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.core import Core
-from starling.cluster.core.server_reports import DataLoaded, KeysLoaded, MarksLoaded
+from starling.cluster.core.server_reports import KeysLoaded, MarksLoaded
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -70,6 +70,7 @@ from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
+from starling.protocol.data_state import DataEvent
 from starling.protocol.history import TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD
 
@@ -123,7 +124,7 @@ class ServerNode:
         update_settings(self.settings, options, self.bus_port)
         self.core: Core | None = None
         if options.cluster_enabled:
-            self.core = load_core(world, self.log, options, self.settings, self.bus_port)
+            self.core = load_core(world, self.log, options, self.settings, self.replication.data)
         folder = AofFolder(world.files, self.log, options)
         self.newer_snapshot = NewerSnapshot(folder)
         precedence = self._preset_shared(folder, process)
@@ -404,8 +405,8 @@ class ServerNode:
                 self.core.execute(self.world.now_ms(), MarksLoaded())
             if self.server.is_sharded:  # An unsharded node must not claim or import single slots.
                 self.core.execute(self.world.now_ms(), KeysLoaded(self.server.filled_slots()))
-            loaded = describe_data(self.server)
-            self.core.execute(self.world.now_ms(), DataLoaded(loaded, self.data_proof.verify(loaded)))
+            loaded = self.data_proof.verify(describe_data(self.server), is_damaged=self.data_set.is_damaged)
+            self.core.execute(self.world.now_ms(), loaded)
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.data_loaded()
             self.core_host.serving_changed()
@@ -418,6 +419,7 @@ class ServerNode:
             if self.shared is not None:
                 self.shared.data_loaded()
         elif self.options.replicaof is not None:
+            self.replication.data.apply(DataEvent.DOUBT)
             self.replicate_from(self.options.replicaof)
         self.log("notice", "Ready to accept connections")
         if self.options.unixsocket:
@@ -442,7 +444,7 @@ class ServerNode:
         A replica may be promoted only if it is known to have been in sync. The notification cannot wait for a
         timer, because the primary may die right after the first full sync.
         """
-        self.service.primary_link_changed(is_up=self.replication.link_up)
+        self.service.primary_link_changed(is_up=self.replication.has_reached_primary)
         if self.driver is not None:
             self.driver.tick()
             if self.replication.link_up and self.options.appendonly and self.aof.holds_up_acks:

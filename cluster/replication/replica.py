@@ -16,6 +16,7 @@ from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol import slot_records
+from starling.protocol.data_state import DataEvent
 from starling.protocol.error_texts import (
     LINK_FAILED,
     LINK_TIMED_OUT,
@@ -237,13 +238,14 @@ class PrimaryLink:
         self._update_data_age(now_ms)
 
     def _update_data_age(self, now_ms: int) -> None:
-        """Records that bytes have arrived from the primary, which shows that this replica's data is current.
+        """Records that bytes have arrived from the primary, which shows that this replica's data is current
+        unless it is still catching up.
 
         If this process has just resumed from a stall, the bytes may have waited in the socket buffer
         throughout. The recorded time is then the start of the stall instead of now.
         """
         self._detect_stall(now_ms)
-        if self._phase == _STREAM:
+        if self._phase == _STREAM and self._replication.offset >= self._link.primary_offset:
             self._link.fresh_ms = now_ms if now_ms >= self._drained_ms else self._stalled_at_ms
 
     def _detect_stall(self, now_ms: int) -> None:
@@ -286,9 +288,10 @@ class PrimaryLink:
             self._link.failed_syncs += 1
             if self._link.failed_syncs > 1:
                 self._link.error = f"The last {self._link.failed_syncs} full syncs failed: {self._link.error}"
-        if self._link.state == states.CONNECTED or not self._link.down_since_ms:
+        if self._replication.has_reached_primary or not self._link.down_since_ms:
             self._link.down_since_ms = now_ms
         self._link.state = states.CONNECT
+        self._replication.data.apply(DataEvent.LOSE_LINK)
         self._phase = _CLOSED
 
     def tick(self, now_ms: int) -> None:
@@ -553,7 +556,7 @@ class PrimaryLink:
         self._link.error, self._link.failed_syncs = "", 0
         self._link.state = states.CONNECTED
         self._link.was_up = True
-        self._link.down_since_ms = self._link.retry_delay_ms = 0
+        self._link.retry_delay_ms = 0
         self._link.sync_error = ""
 
     # The command stream

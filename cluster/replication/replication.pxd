@@ -5,6 +5,8 @@ from starling.cluster.replication.divergence cimport Divergence
 from starling.cluster.replication.primary cimport Replicas
 from starling.protocol.resp.large_bulks cimport join_small
 
+cdef object _CURRENT
+
 
 @cython.final
 cdef class LinkStatus:
@@ -28,7 +30,7 @@ cdef class Replication:
     cdef public Replicas attachments
     cdef public object primary, id, ancestors, pinned, formats
     cdef public object on_outgoing, on_unrecorded, applied_database
-    cdef public object node_id, synced_offset, _options, _catches_up_at
+    cdef public object node_id, synced_offset, _options, data
     cdef public bint has_outdated_proof
     cdef public long long offset, data_offset, written_offset, data_generation, unpropagated_changes
     cdef public list unrecorded

@@ -25,6 +25,7 @@ from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.formats import Formats
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.data_state import DataEvent, DataState, DataStatus
 from starling.protocol.history import FIRST_TOKEN, NO_TOKEN, TOKEN, Offer, up_to
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
@@ -32,9 +33,8 @@ from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import encode_command
 
 NO_ID = "0" * 40
+_CURRENT = DataState.CURRENT
 _GETACK = encode_command([b"REPLCONF", b"GETACK", b"*"])
-UNKNOWN_OFFSET = 1 << 63
-"""A placeholder that is larger than any real replication offset."""
 NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec", b"publish", b"spublish"))
 """Commands in the replication stream that are not client writes."""
 
@@ -62,7 +62,9 @@ class LinkStatus:
     never.
 
     - `sync_total_bytes` is -1 before the snapshot begins, and 0 if its length is not known in advance.
+      After a partial resync, it is the size of the gap.
     - `fresh_ms` is when our data was last known to be current, normally when the last stream byte arrived.
+      Bytes that only catch up do not count.
     - `was_up` is true if the link has been up at any time since this node became a replica.
     - `is_comparing` is true if the primary rejected our last PSYNC because it has restarted and is still
       checking whether a replica has newer data.
@@ -120,10 +122,8 @@ class Replication:
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
-    data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
     has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
-    has_partial_writes  our data includes half of a script, and is kept only in case no better copy is left
-    is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
+    data                the state of our data
     """
 
     def __init__(self, options: ServerOptions, rng: random.Random) -> None:
@@ -134,9 +134,9 @@ class Replication:
         self.offset = self.data_offset = self.database = 0
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = False
+        self.has_outdated_proof = False
+        self.data = DataStatus()
         self._token = FIRST_TOKEN
-        self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
         """A callback that returns an encoded summary of this node's data, including its replication ID and
@@ -194,6 +194,8 @@ class Replication:
         self.on_unrecorded: Callable[[], None] = lambda: None
         self.on_rewound: Callable[[], None] = lambda: None
         self._loaded_aof_offset = -1
+        self._is_from_aof = False
+        """Whether our offset comes from the AOF, and no primary has compared tokens with us since."""
         self.applied_database: Callable[[], int] = lambda: 0
         """Returns the database that our primary's stream has selected."""
         self.aof_covers: Callable[[int], bool] = lambda _: False
@@ -221,8 +223,7 @@ class Replication:
         return NO_TOKEN if may_change_any_time else self._token
 
     def offer(self) -> Offer:
-        is_from_aof = self.is_behind and self._loaded_aof_offset >= 0
-        return Offer(self.history(), self.data_offset, self.token, is_from_aof)
+        return Offer(self.history(), self.data_offset, self.token, self._is_from_aof)
 
     def history(self) -> Position:
         """Returns the IDs that allow a partial resync. Those of position() only say whose data is newer."""
@@ -231,7 +232,7 @@ class Replication:
     @property
     def link_state(self) -> str:
         """ROLE's link state: "none", "connect", "connecting", "handshake", "sync" or "connected"."""
-        return self.link.state
+        return SYNC if self.is_catching_up else self.link.state
 
     @property
     def link_up(self) -> bool:
@@ -239,8 +240,22 @@ class Replication:
         return self.link.state == CONNECTED
 
     @property
-    def is_behind(self) -> bool:
-        return self.offset < self._catches_up_at
+    def is_stale(self) -> bool:
+        """Whether this is a replica that lacks its primary's latest writes, which INFO shows as a link that
+        is down. One that could not apply a command reports that separately, and keeps up with the rest.
+        """
+        if self.primary is None or self.data.state is _CURRENT:
+            return False
+        return not (self.divergence.error and self.has_reached_primary)
+
+    @property
+    def has_reached_primary(self) -> bool:
+        """Whether this replica has all that its primary had when the link came up."""
+        return self.link_up and self.offset >= self.link.primary_offset
+
+    @property
+    def is_catching_up(self) -> bool:
+        return self.link_up and self.is_stale
 
     @property
     def awaits_aof(self) -> bool:
@@ -518,8 +533,8 @@ class Replication:
         """Makes this node a replica of host:port. The ID and offset are kept, to request a partial resync."""
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
-        if self.pinned is not None:
-            self._catches_up_at = UNKNOWN_OFFSET  # Our files may have lacked writes that we had acknowledged.
+            self._is_from_aof |= self.pinned is not None and self._loaded_aof_offset >= 0
+        self.data.apply(DataEvent.LOSE_LINK)
         self.primary = (host, port)
         self.note_settings()
         self.divergence.primary_changed(now_ms)
@@ -555,8 +570,8 @@ class Replication:
         self.written_offset = self.offset
         self._record_ancestor()
         self.primary = self.pinned = None
-        self.data_discarded = self.has_partial_writes = False
-        self._catches_up_at = 0
+        self.data.apply(DataEvent.SERVE)
+        self._is_from_aof = False
         if self.link.was_up:
             self.database = self.applied_database()
         self.link = LinkStatus()
@@ -576,16 +591,14 @@ class Replication:
         """Adopts the primary's ID and offset after a full sync. The caller must drop our replicas."""
         self.id, self.offset, self.earlier_ids = replication_id, offset, ()
         self._data_replaced()
-        self.data_discarded = False
-        self._catches_up_at = 0
+        self.data.apply(DataEvent.LOAD_FULL_SYNC)
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
 
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
         self.data_offset = self.offset
-        self.has_partial_writes = False
-        self._loaded_aof_offset = -1
+        self._loaded_aof_offset, self._is_from_aof = -1, False
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
@@ -604,6 +617,7 @@ class Replication:
 
     def apply_failed(self, error: str, now_ms: int, *, is_unknown_command: bool = False) -> None:
         """Records that a command from our primary could not be applied."""
+        self.data.apply(DataEvent.FAIL_TO_APPLY)
         self.divergence.record_error(
             error, self.written_offset, now_ms, is_unknown_command=is_unknown_command
         )
@@ -623,28 +637,24 @@ class Replication:
     def resume(self, loaded: Offer, database: int, now_ms: int, *, as_replica: bool) -> None:
         """Continues the stream whose result a file has held exactly.
 
-        The file may lack recent writes. So a primary keeps its new ID, and a replica `is_behind` until it has
-        reached the offset that its primary reports on reconnecting.
+        The file may lack recent writes, so a primary keeps its new ID.
         """
         own_id, history = self.id, loaded.history
         self.id, self.offset, self.earlier_ids = history.id, history.offset, history.ancestors
         self.data_offset, self.database = loaded.data_offset, database
         self._loaded_aof_offset = self.offset if loaded.is_from_aof else -1
+        self._is_from_aof = loaded.is_from_aof and as_replica
         self.take_token(loaded.token)
         self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
         self._no_replicas_since_ms = now_ms
-        if as_replica:
-            self._catches_up_at = UNKNOWN_OFFSET
-        else:
+        if not as_replica:
             self._continue_as(own_id)
 
     def partial_sync_accepted(self, primary_offset: int) -> None:
         """Records that the primary accepted a partial resync. `primary_offset` is -1 if it reported none."""
         self.pinned, self.link.primary_offset = None, primary_offset
-        is_far_behind = primary_offset - self.offset > self._options.repl_backlog_size
-        # Outside a cluster, no election depends on this, and a Redis primary never reports its offset.
-        if (self.is_behind or is_far_behind) and (primary_offset >= 0 or not self.node_id):
-            self._catches_up_at = primary_offset
+        self.link.sync_total_bytes = max(0, primary_offset - self.offset)
+        self._is_from_aof = False
         if self.backlog is None:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
@@ -667,7 +677,7 @@ class Replication:
     def discard_data(self) -> None:
         """Records that our data is being flushed for a full sync, and so matches no ID and offset."""
         self.change_replication_id()
-        self.data_discarded = True
+        self.data.apply(DataEvent.DROP)
         self.offset = 0
         self._data_replaced()
         self._outgoing.clear()
@@ -678,7 +688,7 @@ class Replication:
         a primary which restarts with older data does not overwrite it.
         """
         self.change_replication_id()
-        self.data_discarded = self.has_partial_writes = True
+        self.data.apply(DataEvent.ABANDON_SCRIPT)
         self.data_generation += 1
         self.synced_offset = -1
 
@@ -773,16 +783,17 @@ class Replication:
             "role": "slave",
             "master_host": primary[0],
             "master_port": primary[1],
-            "master_link_status": "up" if self.link_up else "down",
-            "master_last_io_seconds_ago": io_s if self.link_up else -1,
-            "master_sync_in_progress": int(self.syncing),
+            "master_link_status": "down" if self.is_stale else "up",
+            "master_last_io_seconds_ago": -1 if self.is_stale else io_s,
+            "master_sync_in_progress": int(self.link_state == SYNC),
             "slave_read_repl_offset": self.offset,
             "slave_repl_offset": self.offset,
             "replica_full_sync_buffer_size": self.sync_buffer_bytes,
             "replica_full_sync_buffer_peak": self.sync_buffer_peak_bytes,
         }
-        if self.syncing:
-            total, read = link.sync_total_bytes, link.sync_read_bytes
+        if self.link_state == SYNC:
+            total = link.sync_total_bytes
+            read = link.sync_read_bytes if self.syncing else total - max(0, link.primary_offset - self.offset)
             fields |= {
                 "master_sync_total_bytes": total,
                 "master_sync_read_bytes": read,
@@ -790,7 +801,7 @@ class Replication:
                 "master_sync_perc": f"{100 * read / total:.2f}" if total else "0.00",
                 "master_sync_last_io_seconds_ago": io_s,
             }
-        if not self.link_up:
+        if self.is_stale:
             down_s = (now_ms - link.down_since_ms) // 1000 if link.was_up else -1
             fields["master_link_down_since_seconds"] = down_s
         if link.error and not self.link_up:

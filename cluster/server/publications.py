@@ -112,7 +112,7 @@ class Publications:
             return True
         if history == replication.id:
             return replication.offset >= offset
-        if not replication.link_up or replication.offset < replication.link.primary_offset:
+        if not replication.has_reached_primary:
             return False
         # We have all that remains of an earlier history. An unknown one is that of a new primary, to which we
         # are about to connect, unless it was abandoned.

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from starling.protocol.data_state import DataState
 from starling.protocol.position import (
     UNCOUNTED,
     Content,
     DataReport,
     Position,
     Relation,
-    is_newer,
+    is_better,
     parse_position,
     parse_report,
     relation,
@@ -39,21 +40,45 @@ def test_positions_are_compared_in_both_directions(one, other, forward, backward
 
 def test_unrelated_copies_are_ranked_by_content_then_liveness_then_offset():
     ranked = [
-        DataReport(Position(A, 99), Content.NOTHING, is_live=True),
+        DataReport(Position(A, 99), Content.NOTHING, DataState.BEHIND),
         DataReport(Position(), Content.KEYS),
         DataReport(Position(B, 50), Content.KEYS),
-        DataReport(Position(C, 5), Content.KEYS, is_live=True),
+        DataReport(Position(C, 5), Content.KEYS, DataState.BEHIND),
     ]
     for index, one in enumerate(ranked):
-        assert [is_newer(one, other) for other in ranked] == [rank < index for rank in range(4)]
+        assert [is_better(one, other) for other in ranked] == [rank < index for rank in range(4)]
+
+
+@pytest.mark.parametrize(
+    ("state", "offset", "wins"),
+    [
+        (DataState.RESTORED, 5, True),
+        (DataState.SUSPECT, 9, True),
+        (DataState.SUSPECT, 5, False),
+        (DataState.DAMAGED, 5, False),
+        (DataState.DAMAGED, 10, True),
+    ],
+)
+def test_a_damaged_copy_beats_only_older_ones_that_are_in_doubt_too(state, offset, wins):
+    damaged = DataReport(Position(A, 9), Content.KEYS, DataState.DAMAGED)
+    other = DataReport(Position(A, offset), Content.KEYS, state)
+    assert (is_better(other, damaged), is_better(damaged, other)) == (wins, not wins)
+
+
+@pytest.mark.parametrize("state", DataState)
+def test_earlier_releases_learn_whether_a_copy_is_complete_or_flawed(state):
+    text = DataReport(Position(A, 9), Content.KEYS, state, primary_epoch=1).encode()
+    assert parse_report(text).state is state
+    inferred = parse_report(text.rpartition(b" ")[0]).state
+    assert (inferred.is_complete, inferred.is_flawed) == (state.is_complete, state.is_flawed)
 
 
 def test_a_report_survives_encoding_and_later_fields():
     report = DataReport(
-        Position(B, 7, ((A, UNCOUNTED),)), Content.FUNCTIONS, is_live=True, rival_epoch=2, primary_epoch=3
+        Position(B, 7, ((A, UNCOUNTED),)), Content.FUNCTIONS, DataState.BEHIND, rival_epoch=2, primary_epoch=3
     )
-    assert parse_report(report.encode().removesuffix(b" 2 3")) == DataReport(
-        report.position, report.content, is_live=True
+    assert parse_report(report.encode().removesuffix(b" 2 3 90")) == DataReport(
+        report.position, report.content, DataState.BEHIND
     )
     assert parse_report(report.encode()) == parse_report(report.encode() + b" more") == report
     assert parse_report(b"? 7 1 0") is None

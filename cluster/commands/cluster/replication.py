@@ -144,7 +144,7 @@ def role(ctx: Context) -> Reply:
     replication = ctx.server.replication
     if replication.primary is not None:
         host, port = replication.primary
-        offset = replication.offset if replication.link_up else -1
+        offset = -1 if replication.is_stale else replication.offset
         return [b"slave", _text(host), port, replication.link_state.encode(), offset]
     online: list[Reply] = [
         [_text(each.announced_host or each.host), b"%d" % ctx.replica_port(each), b"%d" % each.ack_offset]

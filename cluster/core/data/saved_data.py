@@ -15,6 +15,8 @@ from starling.protocol.values import value
 class Coverage(StrEnum):
     """Which of the writes that this node has acknowledged are in its files."""
 
+    DAMAGED = "damaged"
+    """The AOF had a wrong checksum. The checksums that the node has appended since do not show that."""
     PARTIAL = "partial"
     """The AOF is a copy of the shard's data, but may lack the latest writes."""
     GROWING = "growing"
@@ -35,10 +37,13 @@ class SavedData:
 
     @property
     def is_complete(self) -> bool:
-        return self.coverage is not Coverage.PARTIAL
+        return self.coverage in (Coverage.GROWING, Coverage.FINAL)
 
     def to_text(self) -> str:
         return "/".join((self.coverage, self.position.encode().decode(), *map(str, self.source or ())))
+
+
+DAMAGED_FILES = SavedData(Coverage.DAMAGED, Position())
 
 
 def from_text(text: str) -> SavedData | None:
@@ -47,6 +52,7 @@ def from_text(text: str) -> SavedData | None:
         coverage, encoded, *rest = text.split("/")
         source = (rest[0], int(rest[1])) if rest else None
         position = parse_position(encoded.encode())
-        return SavedData(Coverage(coverage), position, source) if position.id else None
+        is_valid = position.id or coverage == Coverage.DAMAGED
+        return SavedData(Coverage(coverage), position, source) if is_valid else None
     except (ValueError, IndexError):
         return None

@@ -62,7 +62,9 @@ class Founding:
     @property
     def is_ready(self) -> bool:
         """Whether this node has its role and, as a replica, could replace its primary."""
-        return self._management.is_founding and (self._replication.synced or not self._me.is_replica)
+        return self._management.is_founding and (
+            self._replication.data.state.is_complete or not self._me.is_replica
+        )
 
     @property
     def _is_founder(self) -> bool:

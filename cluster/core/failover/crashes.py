@@ -145,7 +145,7 @@ class Crashes:
         if primary is None or primary.is_replica or not (primary.owned or self._slot_map.primary_imports()):
             return None
         is_ready = (
-            replication.synced
+            replication.data.state.is_complete
             if replication.restored_ms is None
             else self._env.now_ms >= grace_ends_ms(self._env, replication)
         )

@@ -9,6 +9,7 @@ from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_o
 from starling.cluster.core.failover.restored import awaits_better_data
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import SyncRecord
 
 
@@ -35,9 +36,9 @@ class Eligibility:
         return data_obstacle(self._env, self._members, self._replication)
 
     def note_record(self, record: SyncRecord | None) -> None:
-        if not self._replication.synced and record is not None and record.members:
+        if self._replication.data.state is DataState.RESTORED and record is not None and record.members:
             # The primary had cluster-write-acks, even if we have not, so files without a proof will not do.
-            self._replication.distrust_loaded_data()
+            self._replication.doubt_data()
 
     def primary_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
@@ -55,7 +56,9 @@ class Eligibility:
         reason.
         """
         if self._manual.can_start and (
-            self._replication.synced or self.replaces_restarted() or not self._env.settings.write_acks
+            self._replication.data.state.is_complete
+            or self.replaces_restarted()
+            or not self._env.settings.write_acks
         ):
             return False
         obstacle = self.obstacle()

@@ -29,6 +29,7 @@ from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
 
 TIMEOUT_MS = 5000
@@ -37,6 +38,10 @@ CATCH_UP_MS = 10
 SILENT_MS = 300
 AVOID_MS = 120_000
 """How long other replicas are preferred to one whose failover has timed out."""
+_FLAWS = {
+    DataState.DIVERGED: "could not apply a replicated command, please use CLUSTER FAILOVER FORCE",
+    DataState.DAMAGED: "has damaged or edited data, please use CLUSTER FAILOVER TAKEOVER",
+}
 
 
 @dataclass(eq=False, repr=False)
@@ -88,10 +93,8 @@ class ManualFailover:
             raise CommandRefused("ERR I'm a replica but my master is unknown to me")
         if not mode and (primary.failed or not primary.reachable):
             raise CommandRefused("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
-        if not mode and self._replication.diverged:
-            raise CommandRefused(
-                "ERR This replica could not apply a replicated command, please use CLUSTER FAILOVER FORCE"
-            )
+        if not mode and (flaw := _FLAWS.get(self._replication.data.state)):
+            raise CommandRefused(f"ERR This replica {flaw}")
         self.abandon()
         if mode == "TAKEOVER":
             self._outbox.trace("warning", "Taking over the master (user request).")
@@ -179,7 +182,11 @@ class ManualFailover:
             except CommandRefused as refusal:
                 self._outbox.trace("notice", f"Ignoring the failover request of {source.node_id}: {refusal}")
             return
-        if source is not self._members.my_primary() or self._status.is_pending or self._replication.diverged:
+        if (
+            source is not self._members.my_primary()
+            or self._status.is_pending
+            or self._replication.data.state in _FLAWS
+        ):
             return
         if me.health.is_sick or me.no_failover:
             return  # The primary has yet to learn of that.

@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from starling.cluster.core.failover import missed_writes
 from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
 
 
 class Obstacle(StrEnum):
@@ -17,6 +18,7 @@ class Obstacle(StrEnum):
     DATA_TOO_OLD = "data-too-old"
     MISSED_WRITES = "missed-writes"
     APPLY_ERROR = "apply-error"
+    DAMAGED_DATA = "damaged-data"
     VOTER_IN_DOUBT = "voter-in-doubt"
     WAITING_FOR_REPLICA = "waiting-for-replica"
 
@@ -28,6 +30,8 @@ LOG_TEXTS = {
     Obstacle.MISSED_WRITES: "The master saved writes while this replica could not sync. Start the master "
     "again, or give them up with CLUSTER FAILOVER FORCE.",
     Obstacle.APPLY_ERROR: "A command from the master could not be applied.",
+    Obstacle.DAMAGED_DATA: "The data was edited or is damaged. Start a node with an intact copy, or serve "
+    "this one with CLUSTER FAILOVER TAKEOVER.",
 }
 
 
@@ -35,13 +39,16 @@ def data_obstacle(
     env: parts.Environment, members: parts.Members, replication: parts.Replication
 ) -> Obstacle | None:
     """Returns what keeps this replica from standing for election with the data that it has, or None."""
-    settings = env.settings
-    if replication.diverged:
+    settings, state = env.settings, replication.data.state
+    if state is DataState.DIVERGED:
         return Obstacle.APPLY_ERROR
+    if state is DataState.DAMAGED:
+        return Obstacle.DAMAGED_DATA
     # A replica that has never synced, or is in the middle of a full sync, has no usable data. It may have
     # just restarted empty. Files that may lack the latest writes will do only without cluster-write-acks.
-    has_data = replication.synced or (replication.restored_ms is not None and not settings.write_acks)
-    if replication.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
+    has_data = state >= (DataState.PROVEN if settings.write_acks else DataState.RESTORED)
+    needs_data = settings.write_acks or settings.replica_validity_factor
+    if replication.syncing or state.is_discarded or (needs_data and not has_data):
         return Obstacle.NO_DATA
     if missed_writes.may_return(members, replication) and settings.replica_validity_factor:
         return Obstacle.MISSED_WRITES

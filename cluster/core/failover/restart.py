@@ -2,8 +2,8 @@
 
 The primary's files may be old, truncated or missing, whatever its settings say. So it serves no client and no
 sync (`Replication.is_comparing_data`) until it has compared the replication position that it loaded with the
-positions that its replicas report in their replication handshakes. If a replica has newer data, the primary
-asks it to start a forced failover. Otherwise the primary serves.
+positions that its replicas report in their replication handshakes. If a replica has a better copy, the
+primary asks it to start a forced failover. Otherwise the primary serves.
 
 With cluster-write-acks, the primary has saved a list of in-sync replicas, which hold every acknowledged
 write. A report from one of them is decisive if it has not restarted, or has proven its files complete
@@ -26,8 +26,9 @@ from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
-from starling.protocol.position import UNCOUNTED, Content, DataReport, Position, Relation, is_newer, relation
+from starling.protocol.position import UNCOUNTED, Content, DataReport, Position, Relation, is_better, relation
 
 RECONNECT_MS = 2000
 """A running replica reconnects within this time: it tries once a second."""
@@ -36,7 +37,7 @@ STUCK_CONNECT_MS = 7000
 CHECK_MS = 100
 HAND_OVER_RETRY_MS = 500
 
-NO_DATA = DataReport(Position(), Content.NOTHING)
+NO_DATA = DataReport(Position(), Content.NOTHING, DataState.EMPTY)
 
 
 @dataclass(eq=False, repr=False)
@@ -83,8 +84,8 @@ class Restart:
         self.loaded, self._started_ms = loaded, self._env.now_ms
         self._served_id_at_start = self._replication.served_id
         self._replicas_at_start = self._replica_ids()
-        self._replication.set_comparing(bool(self._replicas_at_start))
-        if self._replication.is_comparing_data:
+        if self._replicas_at_start:
+            self._replication.begin_comparing(loaded.state)
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
     def _has_slots(self) -> bool:
@@ -138,7 +139,8 @@ class Restart:
         if not replication.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = self._env.now_ms, report
-        replication.set_comparing(replication.is_comparing_data or bool(self._newer_replicas(self.loaded)))
+        if not replication.is_comparing_data and self._better_replicas(self.loaded):
+            replication.begin_comparing(self.loaded.state)
         if replication.is_comparing_data:
             self._decide(self.loaded)
 
@@ -150,7 +152,7 @@ class Restart:
         self._end()
 
     def _end(self) -> None:
-        self._replication.set_comparing(is_comparing=False)
+        self._replication.end_comparing()
         self.loaded = None
         self._reports.clear()
 
@@ -169,21 +171,21 @@ class Restart:
     def _decide(self, loaded: DataReport) -> None:
         self.needs_operator = False
         self._drop_expired_reports(loaded)
-        newer = self._newer_replicas(loaded)
-        if self._must_wait(newer):
+        better = self._better_replicas(loaded)
+        if self._must_wait(better):
             return
-        if not newer:
-            self._replication.set_comparing(is_comparing=False)
+        if not better:
+            self._replication.end_comparing()
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             if self._is_strict() and self._up_to_date_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
             return
-        eligible = [each for each in newer if not self._ineligibility_reason(each)]
+        eligible = [each for each in better if not self._ineligibility_reason(each)]
         # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.
         if not eligible or (
-            self._is_strict() and not self._up_to_date_replicas() and self._best(newer) not in eligible
+            self._is_strict() and not self._up_to_date_replicas() and self._best(better) not in eligible
         ):
-            best, self.needs_operator = self._best(newer), True
+            best, self.needs_operator = self._best(better), True
             self._log(
                 "warning",
                 f"Replica {best} has newer data but {self._ineligibility_reason(best)}. Not "
@@ -196,7 +198,11 @@ class Restart:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._members.peers[node_id].no_failover:
             return "cluster-replica-no-failover or replica-priority 0 is set"
-        return "could not apply all of it" if self._data(node_id).is_diverged else ""
+        data, loaded = self._data(node_id), self.loaded or NO_DATA
+        if loaded.state is DataState.DAMAGED and data.content < loaded.content:
+            return "no keys, and this node's AOF may have been edited to undo a FLUSHALL"
+        # A damaged copy gets here only if it is the best one left.
+        return "could not apply all of it" if data.state in (DataState.DIVERGED, DataState.TORN) else ""
 
     def _drop_expired_reports(self, loaded: DataReport) -> None:
         """Forgets each replica that reported newer data than this restarted primary has, but then went
@@ -207,7 +213,7 @@ class Restart:
         """
         since_ms = self._env.now_ms - self._timeout_ms() - RECONNECT_MS
         for node_id, (at_ms, _) in list(self._reports.items()):
-            if self._members.get(node_id) is None or (at_ms < since_ms and self._is_newer(node_id, loaded)):
+            if self._members.get(node_id) is None or (at_ms < since_ms and self._is_better(node_id, loaded)):
                 del self._reports[node_id]
 
     def _timeout_ms(self) -> int:
@@ -250,27 +256,27 @@ class Restart:
         return {
             each
             for each in self._in_sync_ids() & self._reports.keys()
-            if self._data(each).is_live and not self._reports[each][1].is_estimate
+            if self._data(each).state.is_complete and not self._reports[each][1].is_estimate
         }
 
-    def _is_newer(self, node_id: str, loaded: DataReport) -> bool:
+    def _is_better(self, node_id: str, loaded: DataReport) -> bool:
         data = self._data(node_id)
         if self._is_strict() and self._is_abandoned_branch(data, loaded.position):
             return False
         if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
-            return not both_empty and relation(loaded.position, data.position) is not Relation.INCLUDES
-        is_newcomer = node_id not in self._replicas_at_start and not data.is_live
+            we_have_all = both_empty or relation(loaded.position, data.position) is Relation.INCLUDES
+            return loaded.state is DataState.DAMAGED or not we_have_all
+        is_newcomer = node_id not in self._replicas_at_start and not data.state.is_complete
         is_unrelated = relation(data.position, loaded.position) is Relation.UNRELATED
         if is_newcomer and is_unrelated and loaded.content is Content.KEYS:
             return False  # Its keys and its offset are those of the shard that it came from.
         if self._is_strict() and node_id not in self._in_sync_ids():
             if loaded.is_durable and not self._includes_in_sync_data(data, loaded):
                 return False
-            # A replica outside the in-sync set may lack writes even if it never restarted, so ignore
-            # `is_live`.
-            data = DataReport(data.position, data.content)
-        return is_newer(data, loaded)
+            # A replica outside the in-sync set may lack writes even if it never restarted.
+            data = DataReport(data.position, data.content, min(data.state, DataState.SUSPECT))
+        return is_better(data, loaded)
 
     def _is_abandoned_branch(self, data: DataReport, ours: Position) -> bool:
         """Returns whether a replica's data has branched off before the data that we served and have loaded.
@@ -293,22 +299,22 @@ class Restart:
         positions = (each.position for each in copies if each.position.offset)
         return all(relation(data.position, each) is Relation.INCLUDES for each in positions)
 
-    def _newer_replicas(self, loaded: DataReport) -> list[str]:
+    def _better_replicas(self, loaded: DataReport) -> list[str]:
         known = (
             each
             for each in self._up_to_date_replicas() or self._reports
             if self._members.get(each) is not None
         )
-        return sorted(each for each in known if self._is_newer(each, loaded))
+        return sorted(each for each in known if self._is_better(each, loaded))
 
     def _best(self, node_ids: list[str]) -> str:
         best = node_ids[0]
         for each in node_ids[1:]:
-            if is_newer(self._data(each), self._data(best)):
+            if is_better(self._data(each), self._data(best)):
                 best = each
         return best
 
-    def _must_wait(self, newer: list[str]) -> bool:
+    def _must_wait(self, better: list[str]) -> bool:
         """Returns whether this restarted primary must keep waiting for a replica that has not reconnected yet
         and may have the newest data.
         """
@@ -318,7 +324,7 @@ class Restart:
         # If we voted for a successor before, it may have won without our hearing of it. Listed voters
         # settle that by a re-election.
         may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
-        is_settled = (bool(up_to_date) or self._replication.has_proven_data) and not may_be_replaced
+        is_settled = (bool(up_to_date) or self._replication.data.state.is_complete) and not may_be_replaced
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
             if waited_ms > self._timeout_ms():
                 self.needs_operator = any(self._members.peers[each].failing for each in needed)
@@ -328,9 +334,9 @@ class Restart:
                     "acknowledged writes that this node lacks. CLUSTER FAILOVER TAKEOVER here gives them up.",
                 )
             return True
-        if up_to_date and not newer:
+        if up_to_date and not better:
             return False
-        if any(self._data(each).is_live for each in newer):
+        if any(self._data(each).state.is_complete for each in better):
             return bool(missing) and waited_ms < RECONNECT_MS
         return any(waited_ms < self._report_timeout_ms(self._members.peers[each]) for each in missing)
 
@@ -340,9 +346,8 @@ class Restart:
         """
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
-        return (
-            RECONNECT_MS if replica.fail_holds() or self._replication.has_proven_data else self._timeout_ms()
-        )
+        is_complete = self._replication.data.state.is_complete
+        return RECONNECT_MS if replica.fail_holds() or is_complete else self._timeout_ms()
 
     def _hand_over(self, successor: Peer) -> None:
         self._log("warning", f"Replica {successor.node_id} has newer data: asking it to take over.")
@@ -387,16 +392,16 @@ class Restart:
                 ack = RestartedWithoutDataAck(*self._outbox.header(), has_data=False)
                 self._outbox.answer(source, ack)
             return
-        if self._replication.diverged:
+        if self._replication.data.state is DataState.DIVERGED:
             return  # We may not take over, but the primary must not conclude that we have no data either.
-        if is_our_primary and self._replication.synced and self._replication.syncing:
+        if is_our_primary and self._replication.data.state.is_complete and self._replication.syncing:
             # A full sync that began before the primary restarted will not finish. Answer later: we still have
             # our old data once that link closes.
             return
         # Older releases ask every in-sync replica without comparing data, so accept such a request only if
         # this replica has synced since its own start.
         was_chosen = is_our_primary and self._replication.primary_is_comparing
-        has_data = was_chosen or (is_our_primary and self._replication.synced)
+        has_data = was_chosen or (is_our_primary and self._replication.data.state.is_complete)
         self._outbox.answer(source, RestartedWithoutDataAck(*self._outbox.header(), has_data))
         if has_data:
             try:

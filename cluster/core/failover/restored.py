@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.cluster.core.data.saved_data import SavedData
 from starling.cluster.core.failover.ranking import siblings
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.server_reports import DataLoaded
 from starling.cluster.core.state import parts
 
 HEAD_START_MS = 1000
@@ -34,9 +34,9 @@ class RestoredReplica:
     def __post_init__(self) -> None:
         self._must_probe = False
 
-    def data_loaded(self, verified: SavedData | None) -> None:
-        self._replication.data_loaded(verified)
-        self._must_probe |= verified is not None and self._members.me.is_replica
+    def data_loaded(self, report: DataLoaded) -> None:
+        self._replication.data_loaded(report.data.state, report.verified)
+        self._must_probe |= self._replication.restored_ms is not None
 
     def member_returned(self, peer: Peer) -> None:
         """Notes what a replica has missed. Its files cannot tell its own downtime from that of its shard."""

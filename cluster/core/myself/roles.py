@@ -76,8 +76,7 @@ class Roles:
         refuse to elect it.
         """
         record = self._votes.records.get(self._me.node_id)
-        is_intact = self._replication.has_proven_data or not self._replication.is_comparing_data
-        return record is not None and bool(record.members) and is_intact
+        return record is not None and bool(record.members) and self._replication.data.state.is_complete
 
     def promote(self, claims: int) -> None:
         """Makes this replica the primary of its shard, and announces that it claims the slots in the bitmap
@@ -98,7 +97,7 @@ class Roles:
         self.abandon_failover()
         self._members.set_primary(me, None)
         me.shard_id, me.is_loading = shard_id, False
-        self._replication.disown_data()
+        self._replication.leave_shard()
         self._outbox.save(durable=True)
         self._announcer.claim()
         self.emit_role()
@@ -108,8 +107,9 @@ class Roles:
         self._me.shard_id, self._me.is_loading = "", False
         self._epochs.see(view.current_epoch)
         self._epochs.set_config_epoch(view.peers[self._me.node_id].config_epoch)
-        self._replication.await_sync()
         self._members.adopt_view(view)
+        if self._me.is_replica:
+            self._replication.leave_shard()
         self._slot_map.adopt_view(view)
 
     def leave_shard(self, *, takes_new_id: bool) -> None:

@@ -14,12 +14,13 @@ from starling.cluster.core.state.replication import Replication
 from starling.cluster.core.state.slot_map import SlotMap
 from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.state.votes import Votes
+from starling.protocol.data_state import DataStatus
 
 
 class State:
     """All parts, for the code that assembles or saves the core. A component receives only those it uses."""
 
-    def __init__(self, env: Environment, me: Peer, base: SharedView) -> None:
+    def __init__(self, env: Environment, me: Peer, base: SharedView, data: DataStatus) -> None:
         """`base` is empty, except for a simulated node that starts as a member of a running cluster."""
         self.env = env
         self.outbox = outbox = Outbox(env, me, self._header)
@@ -29,7 +30,7 @@ class State:
         self.epochs = Epochs(outbox, me, base.current_epoch)
         self.votes = Votes(env, members, self.voters)
         self.promises = Promises(env, outbox, members, self.voters, self.votes)
-        self.replication = Replication(env, outbox, members, synced=me.is_replica and bool(base.peers))
+        self.replication = Replication(env, outbox, members, data)
         self.management = Management(env, outbox, members)
 
     def _header(self) -> tuple[str, int]:

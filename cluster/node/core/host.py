@@ -26,6 +26,7 @@ from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import LastWrite, Message, PauseRequest
 
@@ -114,18 +115,17 @@ class NodeCoreHost:
         divergence, stuck = replication.divergence, self._stuck_scripts
         # A successor needs no PING from a stuck primary, which gets a full sync anyway.
         offset = replication.data_offset if stuck.may_abandon else replication.offset
-        if divergence.error or replication.data_discarded:
-            offset = divergence.good_offset if divergence.error else 0
+        if divergence.error:
+            offset = divergence.good_offset
+        elif replication.data.state <= DataState.DAMAGED:
+            offset = 0  # No other replica may wait for this one to be elected.
         ready = (each for each in replication.replicas if each.is_online or stuck.needs_no_sync(each))
         return ReplicationStatus(
             offset=offset,
-            diverged=bool(divergence.error),
-            # A replica that lacks data it once acknowledged must not be promoted.
-            link_up=replication.link_up and not replication.is_behind,
+            link_up=replication.link_up,
             fresh_ms=replication.link.fresh_ms,
             ping_period_ms=self._server.options.repl_ping_replica_period * 1000,
             syncing=replication.syncing,
-            void=replication.data_discarded,
             primary_is_comparing=replication.link.is_comparing,
             has_keys=bool(self._server.stored_count()),
             health=self._server.health,

@@ -15,6 +15,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Files, World
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.data_state import DataStatus
 from starling.protocol.gossip.fields import MalformedFrame
 
 SHARED_SUFFIX = ".shared"
@@ -23,7 +24,7 @@ _SYNCED_SUFFIX = ".synced"
 """Releases up to 1.0 replaced nodes.conf without an fsync, and kept the last fsynced version in this file."""
 
 
-def load_core(world: World, log: Log, options: ServerOptions, settings: Settings, bus_port: int) -> Core:
+def load_core(world: World, log: Log, options: ServerOptions, settings: Settings, data: DataStatus) -> Core:
     """Creates the node's cluster state (`Core`) from nodes.conf, or with a new node id if there is no such
     file. Raises StartError if the file is locked, unreadable, corrupt or of the other kind of cluster.
     """
@@ -46,8 +47,9 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
             world.now_ms(),
             host=options.cluster_announce_ip,
             port=options.cluster_announce_port or options.port,
-            bus_port=options.cluster_announce_bus_port or bus_port,
+            bus_port=options.cluster_announce_bus_port or options.bus_port(),
             saved=text,
+            data=data,
         )
     except (CorruptNodesConf, UnicodeError, NotTextError) as error:
         log("warning", f"{name}: {error.strerror if isinstance(error, NotTextError) else error}")

@@ -12,6 +12,7 @@ from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.health import NodeHealth
 
 FSYNC_STALL_MIN_MS = 5000
@@ -70,7 +71,7 @@ class HealthCheck:
         node, server = self._node, self._node.server
         if node.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
-        if server.replication.has_partial_writes:
+        if server.replication.data.state is DataState.TORN:
             return NodeHealth.SCRIPT_STUCK, "its data has the partial writes of a script until a full sync"
         if error := server.aof_buffer.error or node.aof_rewriter.first_base_error:
             return NodeHealth.AOF_FAILED, f"the AOF cannot be written ({error})"

@@ -206,7 +206,7 @@ class Shutdown:
     def _save_data(self) -> str | None:
         node = self._node
         # A partly loaded or dropped dataset must not overwrite the complete file.
-        if not self._wants_save or node.server.loading or node.replication.data_discarded:
+        if not self._wants_save or node.server.loading or node.replication.data.state.is_discarded:
             return None
         node.log("notice", "Saving the final RDB snapshot before exiting.")
         node.service.saving()

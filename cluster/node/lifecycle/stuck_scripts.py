@@ -79,10 +79,10 @@ class StuckScripts:
         that has restarted from its AOF asks for a full sync even if it has every write.
         """
         data, replication = replica.data, self._server.replication
-        if data is None or data.is_diverged or replica.state != WAIT_BGSAVE or not self.may_abandon:
+        if data is None or data.state.is_flawed or replica.state != WAIT_BGSAVE or not self.may_abandon:
             return False
         ours = Position(replication.id, replication.data_offset, replication.ancestors)
-        is_electable = data.is_live or not self._server.options.cluster_write_acks
+        is_electable = data.state.is_complete or not self._server.options.cluster_write_acks
         return is_electable and relation(data.position, ours) is Relation.INCLUDES
 
     def failover_paused(self, is_paused: bool) -> None:

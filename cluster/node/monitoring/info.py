@@ -109,6 +109,7 @@ class NodeInfo:
                 lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
             if self.core is not None:
                 lags["cluster_node_health"] = self.core.me.health.label
+                lags["cluster_data_state"] = self.core.replication.data.state.label
                 lags |= self._unstored_fields()
             if sickness := self.clients.server.sickness:
                 lags["cluster_node_sickness"] = " ".join(sickness.split())

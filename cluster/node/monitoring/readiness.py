@@ -28,14 +28,14 @@ def why_not_ready(server: Server) -> str:
     if core is not None and core.autopilot.is_needed_as_replica:
         # A rolling restart must not go on to the shard's last copy.
         return "it is about to become the replica of a shard that lacks one"
-    if replication.data_discarded or replication.syncing:
+    if replication.data.state.is_discarded or replication.syncing:
         return "it is receiving a full sync from its primary"
     if core is not None and core.autopilot.is_needed_as_voter:
         # A rolling restart that went on to the next voter would cost the majority, without disks for good.
         return "it is about to become a voter"
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""
-    if replication.link_up and not replication.is_behind:
+    if replication.primary is not None and not replication.is_stale:
         # A rolling restart must not go on while this replica cannot acknowledge writes.
         awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof
         return "it is writing its first AOF" if awaits_aof else ""
@@ -56,7 +56,7 @@ def _has_substitute(server: Server, core: Core) -> bool:
 def _primary_is_gone(server: Server) -> bool:
     """Whether this replica's primary appears to be down."""
     core, replication = server.core, server.replication
-    was_in_sync = replication.link.was_up and not replication.is_behind
+    was_in_sync = replication.link.was_up and replication.data.state.is_complete and not replication.link_up
     if core is None:
         return was_in_sync
     # A dead member is suspected only after 1.5 node timeouts, so assume that it is down until then.

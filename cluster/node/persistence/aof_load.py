@@ -21,6 +21,7 @@ from starling.cluster.node.persistence.aof_verify import (
     find_torn_batch,
     last_checkpoint,
     sum_commands,
+    sum_range,
 )
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
@@ -60,12 +61,14 @@ class AofLoader:
         self._server = server
         self._engine = engine
         self._folder = folder
-        self._finished_files_bytes = 0
+        self._finished_files_bytes = self._trailer_end = 0
         self.has_loaded = self._has_unchecked_rdb = False
         self.position = Position()
         """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
         contain later writes as well.
         """
+        self.is_damaged = False
+        """Whether the loaded files have a wrong checksum."""
         self.crc = 0
         """The checksum of the loaded files."""
         self.total_bytes = 0
@@ -77,7 +80,7 @@ class AofLoader:
         Afterwards `has_loaded` says whether there were any files. On LoadError the databases are left empty.
         """
         started_ms = self._world.now_ms()
-        self.has_loaded = self._has_unchecked_rdb = False
+        self.is_damaged = self.has_loaded = self._has_unchecked_rdb = False
         self.position = Position()
         self._finished_files_bytes = self.crc = 0
         try:
@@ -100,6 +103,12 @@ class AofLoader:
         with contextlib.suppress(OSError):
             self._files.sync(self._folder.path(files[-1].name))
             self._files.sync_folder(".")
+        if self.is_damaged:
+            self._log(
+                "warning",
+                "Wrong AOF checksum: the files were edited or are damaged. They are loaded as they are, "
+                "but allow no partial resync. In a cluster, an intact copy replaces them.",
+            )
         self.has_loaded = True
         self._server.dirty = 0
         seconds = (self._world.now_ms() - started_ms) / 1000
@@ -107,7 +116,7 @@ class AofLoader:
 
     def verified_end(self) -> tuple[Trailer, Trailer] | None:
         """Returns the last trailer and the last checkpoint, if they describe the loaded data exactly."""
-        if not (self.position.id and self._folder.manifest.increments):
+        if self.is_damaged or not (self.position.id and self._folder.manifest.increments):
             return None
         file = self._folder.manifest.increments[-1]
         path = self._folder.path(file.name)
@@ -116,13 +125,9 @@ class AofLoader:
             self._log("notice", "Without rdbchecksum, the AOF's base file allows no partial resync.")
         elif trailer is None:
             self._log("notice", "The AOF does not end with a checksum, so it allows no partial resync.")
-        elif crc_after(trailer.checksum) != self.crc:
-            self._log(
-                "warning",
-                "Wrong AOF checksum: the files were edited or are damaged. They are loaded as they are, "
-                "but allow no partial resync.",
-            )
-        elif checkpoint := last_checkpoint(self._files, path, trailer):
+        elif crc_after(trailer.checksum) == self.crc and (
+            checkpoint := last_checkpoint(self._files, path, trailer)
+        ):
             return trailer, checkpoint
         return None
 
@@ -147,6 +152,10 @@ class AofLoader:
                 f"Bad file format reading the append only file {file.name}: {error}: make a backup of your "
                 f"AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest"
             ) from error
+        # Whatever follows the last trailer, such as a torn write, must not hide damage before it.
+        if not is_base and (trailer := read_trailer(self._files, path, self._trailer_end)):
+            self.crc = yield from sum_range(self._files, path, position, self._trailer_end, self.crc)
+            self.is_damaged, position = crc_after(trailer.checksum) != self.crc, self._trailer_end
         self.crc = yield from sum_commands(self._files, path, position, self.crc, is_base=is_base)
         self._finished_files_bytes += size
         if size:
@@ -216,8 +225,9 @@ class AofLoader:
         except CorruptAof as error:
             raise self._classify(file, error, replay.intact_bytes) from None
         finally:
-            self.position = replay.position
+            self.position, self._trailer_end = replay.position, replay.trailer_end
         if torn and replay.intact_bytes == torn.trailer_start:
+            self._trailer_end = torn.start
             if torn.damage:
                 raise self._classify(file, torn.damage, torn.start)
             raise Truncated(torn.start, "incomplete write")

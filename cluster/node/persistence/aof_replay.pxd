@@ -14,6 +14,7 @@ cdef class AofReplay:
     cdef AofReader _reader
     cdef bytes _later_offset
     cdef readonly object multi_offset
+    cdef readonly long long trailer_end
 
     cdef _read(self, list commands)
     cdef _note(self, Annotation annotation)

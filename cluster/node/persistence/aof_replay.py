@@ -34,6 +34,8 @@ class AofReplay:
         """The last annotated offset after `_position`. It is parsed on demand, as most are superseded."""
         self.multi_offset: int | None = None
         """The file offset of the MULTI that is still open."""
+        self.trailer_end = 0
+        """The file offset after the last `#SUM:` annotation."""
 
     @property
     def position(self) -> Position:
@@ -74,6 +76,8 @@ class AofReplay:
                 commands.append(record)
 
     def _note(self, annotation: Annotation) -> None:
+        if annotation.is_trailer:
+            self.trailer_end = self._reader.position
         text = annotation.position
         if not text or self.multi_offset is not None:
             return

@@ -217,7 +217,7 @@ class AofRewriter:
 
     def _must_wait(self) -> bool:
         # After the data in memory was discarded, the files are this node's only copy until a full sync ends.
-        return self._rdb.is_busy or self._server.replication.data_discarded
+        return self._rdb.is_busy or self._server.replication.data.state.is_discarded
 
     # BGREWRITEAOF
 
@@ -379,7 +379,7 @@ class AofRewriter:
 
         Returns an error message if the first base file is not written yet, unless `force` is set.
         """
-        is_due = self.is_scheduled and self.last_ok and not self._server.replication.data_discarded
+        is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
         if self._aof.state == WAITING and (self._rewrite is not None or is_due):
             if not force:
                 self._log("warning", "Writing initial AOF, can't exit.")

@@ -25,10 +25,14 @@ def sum_commands(
     end, mask = files.size_bytes(path) or 0, 0
     if is_base and (seed := SEED_LINE.search(files.read_range(path, max(start, end - 32), end))):
         end, mask = end - len(seed[0]), int(seed[1], 16)
+    return (yield from sum_range(files, path, start, end, crc)) ^ mask
+
+
+def sum_range(files: Files, path: str, start: int, end: int, crc: int) -> Generator[bool, None, int]:
     for at in range(start, end, WINDOW_BYTES):
         crc = crc32(files.read_range(path, at, min(end, at + WINDOW_BYTES)), crc)
         yield True
-    return crc ^ mask
+    return crc
 
 
 def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer | None:

@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Protocol
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.data.saved_data import Coverage, SavedData
-from starling.cluster.core.server_reports import DataSaved
+from starling.cluster.core.data.saved_data import DAMAGED_FILES, Coverage, SavedData
+from starling.cluster.core.server_reports import DataLoaded, DataSaved
 from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -20,6 +20,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.position import Content, DataReport, Position, Relation, relation
 
@@ -72,15 +73,31 @@ class DataProof:
         self._writes = SavedWrites(world, server.core, server.replication)
         aof.on_base_installed, aof.on_written = self.update, self._writes.written
 
-    def verify(self, loaded: DataReport) -> SavedData | None:
-        """Returns what is true of the data that was loaded at startup."""
-        saved, position = self._core.replication.saved_data, loaded.position
-        self._is_running = True
+    def verify(self, loaded: DataReport, *, is_damaged: bool) -> DataLoaded:
+        """Finds the state of the data that was loaded at startup."""
+        saved = self._core.replication.saved_data
+        self._is_running, self._may_have_proof = True, saved is not None and saved.is_complete
+        is_empty = loaded.content is Content.NOTHING and not loaded.position.id
+        if is_damaged or (saved == DAMAGED_FILES and not is_empty):
+            return DataLoaded(replace(loaded, state=DataState.DAMAGED), DAMAGED_FILES)
+        verified = self._verified(saved, loaded)
+        if verified is not None:
+            state = DataState.PROVEN if verified.is_complete else DataState.RESTORED
+        elif is_empty:
+            state = DataState.EMPTY
+        else:
+            # A primary records no partial coverage, because no election depends on that.
+            is_recent = self._options.appendonly and not self._core.me.is_replica
+            state = DataState.RESTORED if is_recent else DataState.SUSPECT
+        return DataLoaded(replace(loaded, state=state), verified)
+
+    def _verified(self, saved: SavedData | None, loaded: DataReport) -> SavedData | None:
+        """Returns how much of `saved` is true of the loaded data."""
+        position = loaded.position
         if saved is None:
             return None
         is_reached = relation(position, saved.position) is Relation.INCLUDES
         if saved.is_complete:
-            self._may_have_proof = True
             last = self._acks.read() if saved.coverage is Coverage.GROWING else saved.position
             if is_reached and relation(position, last) is Relation.INCLUDES:
                 self._log("notice", "The loaded data has every write that this node has acknowledged.")
@@ -161,23 +178,21 @@ class DataProof:
     def _has_all_writes(self) -> bool:
         """Returns whether the data in memory has every write that this node has acknowledged."""
         core = self._core
-        if self._replication.data_discarded:
-            return False
-        if core.me.is_replica:
-            return core.replication.synced
-        return core.slot_map.can_be_failed_over() and (
-            core.replication.has_proven_data or not core.replication.is_comparing_data
-        )
+        is_in_shard = core.me.is_replica or core.slot_map.can_be_failed_over()
+        return is_in_shard and self._replication.data.state.is_complete
 
     def _is_unfit(self) -> bool:
         """Returns whether the data has a defect that a restart would hide."""
         core = self._core
         is_old = core.me.is_replica and not core.settings.write_acks and core.replication.is_too_old()
         is_old |= core.replication.has_missed_writes and core.replication.sync_failed
-        return is_old or bool(self._replication.divergence.error) or self._rewriter.has_gaps
+        return is_old or self._replication.data.state.is_flawed or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:
         aof, saved = self._aof, self._core.replication.saved_data
+        has_old_aof = self._options.appendonly and not aof.matches_memory
+        if self._replication.data.state is DataState.DAMAGED or (has_old_aof and saved == DAMAGED_FILES):
+            return DAMAGED_FILES
         if not self._options.appendonly or self._is_unfit():
             return None
         # Without a backlog, writes do not advance the position. With write acks there are then none.
@@ -220,7 +235,7 @@ class DataProof:
         core, saved = self._core, self._core.replication.saved_data
         if not core.me.is_replica:
             return None
-        if core.replication.synced and self._aof.matches_memory:
+        if core.replication.data.state.is_complete and self._aof.matches_memory:
             position = self._replication.position()
             if saved is None or saved.position.id != position.id:
                 return SavedData(Coverage.PARTIAL, position)

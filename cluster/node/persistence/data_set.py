@@ -49,6 +49,11 @@ class DataSet:
         self._aof_loader = AofLoader(host.world, host.log, host.server, host.engine, folder)
         self._aof_end: tuple[Trailer, Trailer] | None = None
 
+    @property
+    def is_damaged(self) -> bool:
+        """Whether the loaded files have a wrong checksum."""
+        return self._aof_loader.is_damaged
+
     def load(self, done: Callable[[LoadError | None], None]) -> None:
         """Loads the data at startup. With `appendonly yes` the RDB file is ignored, even if there is no AOF.
         `done` is called when loading ends, which may be before or after this method returns.
@@ -217,7 +222,7 @@ class DataSet:
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         """Implements DEBUG RELOAD. Returns an error message if the file cannot be saved or loaded."""
         host = self._host
-        if saves and host.replication.data_discarded:
+        if saves and host.replication.data.state.is_discarded:
             return DISCARDED
         if saves and (failure := host.rdb.write()):
             return failure

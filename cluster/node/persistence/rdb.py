@@ -242,7 +242,7 @@ class RdbPersistence:
         """Implements SAVE. Returns an error message if writing fails or a background save is running."""
         if self._child is not None:
             return _IN_PROGRESS
-        if self._server.replication.data_discarded:
+        if self._server.replication.data.state.is_discarded:
             return DISCARDED
         self.saves += 1
         return self.write()
@@ -282,7 +282,7 @@ class RdbPersistence:
     def save_after_flush(self) -> None:
         """Performs any save that FLUSHALL left pending. A replica calls it after each batch of commands."""
         is_due, self.flush_is_due = self.flush_is_due, False
-        if not is_due or self._server.replication.data_discarded:
+        if not is_due or self._server.replication.data.state.is_discarded:
             return
         if not self._options.appendonly:
             self.write()
@@ -333,7 +333,7 @@ class RdbPersistence:
         """
         if self._child is not None:
             return _IN_PROGRESS
-        if self._server.replication.data_discarded:
+        if self._server.replication.data.state.is_discarded:
             return DISCARDED
         if self.is_rewriting() or is_nested:
             if not may_wait and not is_nested:
@@ -419,7 +419,7 @@ class RdbPersistence:
         self._record_status(ok=True)
 
     def _may_fork(self) -> bool:
-        if self.is_busy or self._server.replication.data_discarded:
+        if self.is_busy or self._server.replication.data.state.is_discarded:
             return False
         return self.last_ok or self._world.now_ms() - self._failed_ms >= self._retry_ms()
 

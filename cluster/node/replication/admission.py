@@ -11,6 +11,7 @@ from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.position import Content, DataReport, Position
 from starling.protocol.psync import COMPARING_DATA
@@ -51,8 +52,8 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     # A replica that has our current id got its data from us after the restart.
     if loaded is not None and replica.node_id and psync_id != host.replication.id:
         data = replica.data or _estimate(psync_id, psync_offset)
-        is_suspect = replica.data is not None or data.position.offset > loaded.position.offset
-        if core.replication.is_comparing_data or (is_suspect and host.is_unchanged_since_start()):
+        may_be_newer = replica.data is not None or data.position.offset > loaded.position.offset
+        if core.replication.is_comparing_data or (may_be_newer and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
             core.execute(host.world.now_ms(), report)
     return COMPARING_DATA if core.replication.is_comparing_data or is_report_only else b""
@@ -63,7 +64,7 @@ def _estimate(psync_id: str, psync_offset: int) -> DataReport:
     errs on the high side. It is needed because replicas on older Starling releases send no report about their
     data.
     """
-    return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, is_live=True)
+    return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, DataState.BEHIND)
 
 
 def describe_data(server: Server) -> DataReport:
@@ -75,8 +76,8 @@ def describe_data(server: Server) -> DataReport:
     slots = server.filled_slots()
     primary = core.members.my_primary()
     primary_epoch = primary.config_epoch if primary is not None else 0
-    is_live = primary is not None and core.replication.synced and not server.replication.data_discarded
-    if primary is not None and not is_live:
+    state = server.replication.data.state
+    if primary is not None and not state.is_complete:
         # After CLUSTER REPLICATE, a replica holds another shard's keys until its first sync.
         known = (
             primary.owned | core.slot_map.migration_slots | slotset.from_slots(core.slot_map.replicated_marks)
@@ -87,18 +88,17 @@ def describe_data(server: Server) -> DataReport:
         exports = (each for each in core.slot_map.migrations.values() if each.is_export)
         is_drained = any(each.peer_shard_id == shard_id for each in exports)
         if is_drained or 2 * ours < len(slots):
-            return DataReport(Position(), Content.NOTHING, primary_epoch=primary_epoch)
+            return DataReport(Position(), Content.NOTHING, DataState.EMPTY, primary_epoch=primary_epoch)
     content = Content.FUNCTIONS if server.scripting.libraries.has_unshared() else Content.NOTHING
     replication = server.replication
-    position, is_diverged = replication.position(), bool(replication.divergence.error)
-    if is_diverged:
+    position = replication.position()
+    if replication.divergence.error:
         # A diverged replica keeps applying the stream, so it may have more data than a restarted primary.
         position = Position(position.id, replication.written_offset, position.ancestors)
-    is_diverged = is_diverged or replication.has_partial_writes
     is_durable = server.options.appendonly and server.options.appendfsync == "always"
     # A former primary is the source of its own data. A replica that has restarted without a known source has
     # its primary's config epoch from nodes.conf, and so passes as no rival.
     source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
     rival_epoch = 0 if source_id == core.me.primary_id else epoch
     content = Content.KEYS if slots else content
-    return DataReport(position, content, is_live, is_diverged, is_durable, rival_epoch, primary_epoch)
+    return DataReport(position, content, state, is_durable, rival_epoch, primary_epoch)

@@ -101,7 +101,7 @@ class DataCheck:
         replication = self._replication
         if self._host.server.loading or replication.syncing:
             return "TRYAGAIN it is syncing or loading its data"
-        if replication.primary is not None and not replication.link_up:
+        if replication.is_stale:
             return "TRYAGAIN its link to the primary is down"
         if replication.id.encode() != replication_id:
             return "TRYAGAIN its primary has changed"

@@ -22,12 +22,12 @@ cdef class PrimaryConnection:
     cdef object _host, _publications, _rdb, _buffer, _rdb_channel, _reported_request
     cdef object _before_reply, _after_requests
     cdef public bint is_stopped
-    cdef bint _over, _was_up, _was_comparing, _was_behind
+    cdef bint _over, _was_up, _was_comparing, _has_caught_up
     cdef dict __dict__
 
     cpdef _take(self, object data)
     cdef _run_effects(self)
-    @cython.locals(is_up=cython.bint)
+    @cython.locals(is_up=cython.bint, is_news=cython.bint)
     cdef _report_link(self)
     cdef _report_unsaved(self)
     cdef _execute(self, object effect)

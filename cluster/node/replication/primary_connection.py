@@ -3,7 +3,7 @@ effects.
 
 The link may break at any byte, and the peer may send anything. A snapshot and its replication id take effect
 only once it is complete and valid (see sync_receiver.py). If the old data was discarded for a snapshot that
-then failed to load, the node has no replication position (`Replication.data_discarded`), and the next
+then failed to load, the node has no replication position (`DataState.LOADING`), and the next
 connection does a full sync. Otherwise the next connection resumes after the last applied command.
 
 If the primary or CLIENT KILL closes a link that was in sync, the replica reconnects at once, before the
@@ -41,9 +41,10 @@ from starling.cluster.replication.replica import (
     SnapshotEnds,
     Write,
 )
-from starling.cluster.replication.replication import RETRY_MS, Replication
+from starling.cluster.replication.replication import RETRY_MS
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
+from starling.protocol.data_state import DataEvent, DataState
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.history import FIRST_TOKEN, TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD, parse_position
@@ -54,11 +55,6 @@ NEWLINE_MS = 1000
 """The interval at which a replica sends a newline during a full sync, to show the primary that it is
 alive.
 """
-
-
-def has_dropped_data(replication: Replication) -> bool:
-    """Whether the old data has made way for a snapshot that is not loaded."""
-    return replication.data_discarded and not replication.has_partial_writes
 
 
 class PrimaryConnection:
@@ -103,7 +99,7 @@ class PrimaryConnection:
         self._retry_ms = RETRY_MS
         self.is_stopped = False
         self._over = False
-        self._was_up = self._was_comparing = self._was_behind = False
+        self._was_up = self._was_comparing = self._has_caught_up = False
         self._session: Session | None = None
         begins = "Reconnecting" if is_resumed else "Connecting"
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
@@ -130,7 +126,7 @@ class PrimaryConnection:
         """Whether a whole snapshot has yet to be loaded, and this node has no other data."""
         if self._receiver is None or not self._has_whole_snapshot:
             return False
-        return has_dropped_data(self._replication) or not self._server.stored_count()
+        return self._replication.data.state is DataState.LOADING or not self._server.stored_count()
 
     @property
     def _has_held_writes(self) -> bool:
@@ -284,13 +280,14 @@ class PrimaryConnection:
                 if self.is_stopped:
                     return
                 self._execute(effect)
-            if self._was_behind or not self._was_up:
+            if not (self._has_caught_up and self._was_up):
                 self._report_link()  # Before the ack that makes this replica count as in sync.
         self._report_link()
 
     def _report_link(self) -> None:
         self._report_unsaved()
         is_up = self._replication.link_up
+        is_news = not self._has_caught_up and self._catch_up()
         if is_up != self._was_up:
             self._was_up = is_up
             if is_up:
@@ -298,12 +295,21 @@ class PrimaryConnection:
             else:
                 self._close_session()
             self._host.primary_link_changed()
-        if self._was_behind and not self._replication.is_behind:
+        elif is_news:
             self._host.primary_link_changed()
-        self._was_behind = self._replication.is_behind
         if self._replication.link.is_comparing != self._was_comparing:
             self._was_comparing = not self._was_comparing
             self._host.primary_link_changed()
+
+    def _catch_up(self) -> bool:
+        """Makes the data current once the gap is closed, and returns whether it is."""
+        replication, core = self._replication, self._server.core
+        # A change of primary waits for a running script or load, and the old link proves nothing meanwhile.
+        is_outdated = self.is_stopped or (core is not None and core.me.primary_id != replication.primary_id)
+        self._has_caught_up = replication.has_reached_primary and not is_outdated
+        if self._has_caught_up:
+            replication.data.apply(DataEvent.CATCH_UP)
+        return self._has_caught_up
 
     def _report_unsaved(self) -> None:
         """Reports which request to save imported keys this replica is working on. The report must precede the
@@ -496,6 +502,7 @@ class PrimaryConnection:
             if self.is_stopped:
                 # The link must not count as up: the data is not that of our present primary.
                 self._machine.closed(host.world.now_ms(), "")
+            self._catch_up()
             host.data_replaced()
         if self.is_stopped:
             # Commands that arrived with the end of the snapshot already count in the offset.

@@ -15,7 +15,7 @@ from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
-from starling.cluster.node.replication.primary_connection import PrimaryConnection, has_dropped_data
+from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, SyncSender
 from starling.cluster.replication.primary import (
@@ -32,6 +32,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import data_check
+from starling.protocol.data_state import DataState
 from starling.protocol.history import OFFER_CAPABILITY, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
@@ -80,6 +81,8 @@ class ReplicaLinks:
         """Starts replicating from the primary at this address."""
         connection = self._primary_connection
         if self._replication.primary == (host, port) and not (connection and connection.is_stopped):
+            if self._replication.is_catching_up:
+                self._reconnect()  # We have left this primary and returned, so its link proves nothing.
             return
         if was_primary := self._replication.primary is None:
             self._host.log(
@@ -141,11 +144,11 @@ class ReplicaLinks:
             return
         self._disconnect_primary()
         self.flush()
-        needs_files = has_dropped_data(self._replication) and not self._has_left_shard()
+        needs_files = self._replication.data.state is DataState.LOADING and not self._has_left_shard()
         if needs_files and (failure := self._host.data_set.restore()):
             self._host.fatal(f"Fatal: this node was promoted, but can't load its data: {failure}")
             return
-        was_discarded = self._replication.data_discarded
+        was_discarded = self._replication.data.state.is_discarded
         self._replication.promote(self._host.world.now_ms())
         self._sharding_counts.promoted()
         if was_discarded:
@@ -408,7 +411,7 @@ class ReplicaLinks:
         replication = self._replication
         if replication.failover_state != NO_FAILOVER:
             return b"NOMASTERLINK Can't SYNC while failing over"
-        if replication.primary is not None and not replication.link_up:
+        if replication.is_stale:
             return b"NOMASTERLINK Can't SYNC while not connected with my master"
         if replication.divergence.error:
             return b"NOMASTERLINK Can't SYNC: I could not apply a command from my master"

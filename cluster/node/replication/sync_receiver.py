@@ -31,6 +31,7 @@ from starling.cluster.store import dump
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import free_database
+from starling.protocol.data_state import DataState
 from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD
 from starling.protocol.rdb.errors import CorruptFile, UnsupportedFile
@@ -103,7 +104,7 @@ def begin(
     is_empty = not any(len(database) for database in host.server.databases)
     # A node that has spoiled its copy by abandoning a script must get a new one even without a disk, or its
     # shard may refuse writes for good. Others do not risk the memory for two datasets.
-    must_avoid_disk = disk_failed and host.replication.has_partial_writes
+    must_avoid_disk = disk_failed and host.replication.data.state is DataState.TORN
     if must_avoid_disk or mode == "swapdb" or (mode == "on-empty-db" and is_empty):
         return SocketReceiver(
             host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history

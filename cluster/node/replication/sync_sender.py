@@ -127,7 +127,7 @@ class SyncSender:
         options = self._host.options
         if 0 < options.repl_diskless_sync_max_replicas <= len(waiting):
             return 0
-        if any(each.data is not None and each.data.is_diverged for each in waiting):
+        if any(each.data is not None and each.data.state.is_flawed for each in waiting):
             return 0  # What has damaged that copy may hit ours next.
         is_diskless = options.repl_diskless_sync and all(each.supports_eof for each in waiting)
         if is_diskless and options.repl_diskless_sync_delay:
@@ -196,7 +196,7 @@ class SyncSender:
         waiting, world = self._waiting(), self._host.world
         self._waits_for_more = False
         # Replicas that asked before our own full sync began are disconnected when it ends.
-        if not waiting or self._job is not None or self._host.replication.data_discarded:
+        if not waiting or self._job is not None or self._host.replication.data.state.is_discarded:
             return
         due_ms = min(each.progress_ms for each in waiting) + self._delay_ms(
             [each.replica for each in waiting]

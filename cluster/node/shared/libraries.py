@@ -55,7 +55,7 @@ class SharedLibraries:
         """Makes FUNCTION writes last in a cluster that is managed by hand. Returns whether there were any."""
         is_tracked = self._wanted and not self._server.loading and not self._core.management.is_managed
         # A replica that is in sync differs only through its primary's writes.
-        is_in_sync = self._server.replication.primary is not None and self._server.replication.link_up
+        is_in_sync = self._server.replication.primary is not None and not self._server.replication.is_stale
         keys = [key for key in self._differing() if is_in_sync or key in self.local] if is_tracked else []
         self._own |= {key[1].hex(): self._core.shared.content.get(*key).version for key in keys}
         return bool(keys)

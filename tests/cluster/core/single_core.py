@@ -17,6 +17,8 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import Address, Effect, Persist, Send
+from starling.cluster.core.server_reports import ReplicationStatus
+from starling.protocol.data_state import DataEvent
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
@@ -122,6 +124,13 @@ def tick(core: Core, after_ms: int = 0) -> list[Effect]:
 def execute(core: Core, command: AdminCommand) -> list[Effect]:
     core.execute(core.now_ms, command)
     return core.take_effects()
+
+
+def link_status(core: Core, offset: int, is_up: bool, fresh_ms: int, **more: bool) -> ReplicationStatus:
+    """Does to the data's state what a replication link would, and returns the report for the core."""
+    if core.me.is_replica:
+        core.replication.data.apply(DataEvent.CATCH_UP if is_up else DataEvent.LOSE_LINK)
+    return ReplicationStatus(offset, is_up, fresh_ms, **more)
 
 
 def refusal(core: Core, command: AdminCommand) -> str:

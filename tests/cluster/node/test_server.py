@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.replication.replication import CONNECTED
+from starling.protocol.data_state import DataEvent
 from starling.protocol.history import Offer
 from starling.protocol.keyslot import key_slot
 from starling.protocol.position import Position
@@ -67,10 +68,10 @@ def test_the_link_counts_as_down_while_data_loaded_from_disk_is_behind() -> None
     node.replication.replicate_from("10.0.0.2", 7000, 0)
     node.replication.resume(Offer(Position("a" * 40, 500), 500), 0, 0, as_replica=True)
     node.replication.link.state = CONNECTED
-    found = [node.core_host.replication_status().link_up]
-    node.replication.partial_sync_accepted(500)
-    found.append(node.core_host.replication_status().link_up)
-    assert found == [False, True]
+    node.replication.partial_sync_accepted(501)
+    assert node.replication.info_fields(0)["master_link_status"] == "down"
+    node.replication.data.apply(DataEvent.CATCH_UP)
+    assert node.replication.info_fields(0)["master_link_status"] == "up"
 
 
 def test_a_failed_startup_leaves_no_port_open() -> None:

@@ -253,12 +253,12 @@ def test_a_replica_loaded_from_a_file_is_behind_until_it_catches_up() -> None:
     replication.node_id = "f" * 40
     replication.resume(Offer(Position("a" * 40, 500), 500), 0, 0, as_replica=True)
     replication.replicate_from("10.0.0.1", 7000, 0)
-    for primary_offset, data in ((-1, b""), (503, b"ab"), (503, b"c"), (600, b"")):
+    replication.link.state = "connected"
+    for primary_offset, data in ((503, b"ab"), (503, b"c"), (600, b"")):
         replication.partial_sync_accepted(primary_offset)
         replication.feed_verbatim(data)
-        found.append(replication.is_behind)
-    # Once it has caught up, a later reconnect does not make it count as behind again.
-    assert found == [True, True, False, False]
+        found.append(replication.has_reached_primary)
+    assert found == [False, True, False]
 
 
 def test_continue_includes_the_primarys_offset_for_a_cluster_replica() -> None:

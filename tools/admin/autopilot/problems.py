@@ -8,7 +8,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import reduce
 
+from starling.protocol.data_state import DataState
+from starling.protocol.position import Content, DataReport, Position, is_better
 from starling.tools.admin.autopilot.sick_remedies import disk_remedies, script_remedies
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, Problem, Remedy
 from starling.tools.admin.client import key_count, show
@@ -28,6 +31,7 @@ _OBSTACLES = {
     "data-too-old": "has data that is too old for cluster-replica-validity-factor",
     "missed-writes": "could not sync, and lacks writes that its primary has saved",
     "apply-error": "failed to apply a command from its primary",
+    "damaged-data": "has data that was edited or is damaged",
     "voter-in-doubt": "needs the vote of a primary that may itself have been replaced by a node that is gone",
 }
 _UNRECEIVED = "the writes that are newer than its data"
@@ -37,6 +41,7 @@ _LOSSES = {
     "missed-writes": "the writes since it last synced",
     "data-too-old": "the writes since it lost its primary",
     "apply-error": "the writes that it failed to apply or had not received",
+    "damaged-data": "the damaged values, and the writes that are newer than its data",
 }
 
 
@@ -197,14 +202,10 @@ class Diagnosis:
         return Problem("sick-primary", (primary.id,), text, tuple(remedies))
 
     def _best(self, members: Sequence[MemberStatus]) -> MemberStatus:
-        """The member with the most of the shard's data. An empty node's offset may be of another history."""
-
-        def rank(member: MemberStatus) -> tuple[bool, int, bool]:
-            fields = self._reports.get(member.id, {})
-            is_intact = fields.get("slave_apply_status") != "err" and not _has_partial_writes(fields)
-            return key_count(fields) > 0, int(fields.get("master_repl_offset", -1)), is_intact
-
-        return max(members, key=rank)
+        """The member with the best copy of the shard's data. Among equals, that is the most trusted one."""
+        copies = [(each, _copy_of(self._reports.get(each.id, {}))) for each in members]
+        copies.sort(key=lambda each: (each[1].state.is_flawed, -each[1].state, -each[1].position.offset))
+        return reduce(lambda best, each: each if is_better(each[1], best[1]) else best, copies)[0]
 
     def _refused_replicas(self) -> Iterator[Problem]:
         groups = defaultdict(list)
@@ -243,6 +244,17 @@ class Diagnosis:
     def _is_blocked(self, replica: MemberStatus) -> bool:
         """A replica that is loading a full sync can stand once it has finished."""
         return replica.failover_blocked != "" and self._reports[replica.id].get("loading") != "1"
+
+
+def _copy_of(fields: Mapping[str, str]) -> DataReport:
+    """INFO lacks the earlier replication ids, so all nodes that have keys count as one history."""
+    offset = int(fields.get("master_repl_offset", -1))
+    if not key_count(fields):
+        return DataReport(Position(offset=offset), Content.NOTHING, DataState.EMPTY)
+    is_flawed = fields.get("slave_apply_status") == "err" or _has_partial_writes(fields)
+    assumed = DataState.TORN if is_flawed else DataState.SUSPECT  # Releases up to 1.1 report no state.
+    state = DataState.__members__.get(fields.get("cluster_data_state", "").upper(), assumed)
+    return DataReport(Position("shard", offset), Content.KEYS, state)
 
 
 def _has_partial_writes(fields: Mapping[str, str]) -> bool:

@@ -39,7 +39,7 @@ def _read_links(cluster: Cluster) -> Iterator[Finding]:
                 if cause := explain_link(fields):
                     yield Finding(replica, f"cannot sync: {cause.text.rstrip('.')}", is_error=True)
                 elif fields.get("master_sync_in_progress") == "1" or _is_preparing_sync(cluster, primary):
-                    yield Finding(replica, "is not in sync yet: its full sync is under way", is_error=False)
+                    yield Finding(replica, "is not in sync yet: its sync is under way", is_error=False)
                 else:  # Redis does not report the cause.
                     yield Finding(
                         replica,

@@ -35,6 +35,7 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ConnectionRefused, HostnameResolved, ReplicationStatus
 from starling.cluster.core.state.member_list import SharedView
+from starling.protocol.data_state import DataEvent
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encoded_bytes
 from starling.protocol.gossip.messages import Message
@@ -477,6 +478,8 @@ class CoreCluster(BusSimulation):
             node.link_down_since_ms = 0
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
+        event = DataEvent.CATCH_UP if up else DataEvent.LOSE_LINK
+        node.core.replication.data.apply(DataEvent.SERVE if primary_id is None else event)
         node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
         if node.core.management.is_managed:
             node.core.execute(now_ms, self.autopilot.status(node))

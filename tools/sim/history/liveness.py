@@ -28,7 +28,7 @@ def has_its_data(state: RunState, host: Machine, primary: Machine) -> bool:
     if host not in state.members() or not is_reliable(state, host) or core.replication.syncing:
         return False
     if core.me.is_replica:
-        return core.replication.synced and core.me.primary_id == primary.node_id
+        return core.replication.data.state.is_complete and core.me.primary_id == primary.node_id
     return bool(core.me.owned & primary.core.me.owned) and not core.replication.is_comparing_data
 
 

@@ -62,7 +62,7 @@ def is_reliable(state: RunState, host: Machine) -> bool:
 
 def _has_synced(replica: Machine) -> bool:
     core = replica.core
-    return core.replication.synced and not core.replication.syncing
+    return core.replication.data.state.is_complete and not core.replication.syncing
 
 
 def _is_linked(replica: Machine, primary: Machine) -> bool:
@@ -76,7 +76,7 @@ def _is_streaming(replica: Machine, primary: Machine) -> bool:
 
 def is_in_sync(replica: Machine, primary: Machine) -> bool:
     """Returns whether `replica` has finished its sync with `primary` and is connected to it."""
-    return replica.world.alive and _is_linked(replica, primary) and not replica.node.replication.is_behind
+    return replica.world.alive and _is_linked(replica, primary) and not replica.node.replication.is_stale
 
 
 def differing_copy(state: RunState) -> str:

@@ -74,7 +74,7 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
 
 def _is_only_copy(state: RunState, machine: Machine) -> bool:
     """After a failover during the founding, the former primary may not have synced when that ends."""
-    is_synced = any(each.core.replication.synced for each in state.replicas_of(machine))
+    is_synced = any(each.core.replication.data.state.is_complete for each in state.replicas_of(machine))
     return machine.is_member and bool(machine.core.me.owned) and not is_synced
 
 

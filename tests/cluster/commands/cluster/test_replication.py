@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.replication.primary import ONLINE, Replica
+from starling.protocol.data_state import DataEvent
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.support.local import Local
@@ -72,6 +73,8 @@ def test_role_of_a_replica_reports_the_link_state() -> None:
     assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"connect", -1]
     local.replication.link.state = "connected"
     local.replication.adopt("a" * 40, 7)
+    assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"sync", -1]
+    local.replication.data.apply(DataEvent.CATCH_UP)
     assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"connected", 7]
 
 

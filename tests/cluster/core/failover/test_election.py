@@ -8,6 +8,7 @@ from starling.cluster.core.admin_commands import AddSlots, Replicate, Reset, Set
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Persist
 from starling.cluster.core.server_reports import ReplicationStatus
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.recorded import formed
@@ -15,6 +16,7 @@ from tests.cluster.core.single_core import (
     add_member,
     deliver,
     execute,
+    link_status,
     make_core,
     node_id,
     rumor,
@@ -176,12 +178,12 @@ def candidate(**settings: Any) -> Core:
     add_member(core, 3, slots=range(300, 400), epoch=3)
     add_member(core, 4, of=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    execute(core, ReplicationStatus(500, True, 0))
+    execute(core, link_status(core, 500, True, 0))
     return core
 
 
 def lose_primary(core: Core, *, link_down_for_ms: int = 0) -> None:
-    core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms - link_down_for_ms))
+    core.execute(core.now_ms, link_status(core, 500, False, core.now_ms - link_down_for_ms))
     fail = bus.FailFact(node_id(1), 1, 3, 1, 0b11)
     deliver(core, 2, bus.Rumors(node_id(2), 0, 1, (bus.Rumor(fail),)))
 
@@ -287,7 +289,7 @@ def test_a_replica_with_too_old_data_starts_no_election() -> None:
 def test_a_replica_that_never_synced_or_is_in_a_full_sync_starts_no_election() -> None:
     for status in (ReplicationStatus(0, False, 0), ReplicationStatus(500, False, 999_999, syncing=True)):
         core = candidate()
-        core.replication.synced = status.syncing
+        core.replication.data.loaded(DataState.BEHIND if status.syncing else DataState.EMPTY)
         lose_primary(core)
         core.execute(core.now_ms, status)
         assert not sent(run(core, 3000), bus.VoteRequest)
@@ -297,12 +299,12 @@ def test_a_candidate_whose_data_becomes_unfit_stops_without_busy_looping() -> No
     core = candidate()
     lose_primary(core)
     assert sent(run(core, 600), bus.VoteRequest)
-    core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms, syncing=True))
+    core.execute(core.now_ms, link_status(core, 500, False, core.now_ms, syncing=True))
     for wait_ms in (150, 3000, 6000):
         assert not sent(tick(core, wait_ms), bus.VoteRequest)
         deadline_ms = core.deadline_ms()
         assert deadline_ms is not None and deadline_ms > core.now_ms
-    core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms))
+    core.execute(core.now_ms, link_status(core, 500, False, core.now_ms))
     assert sent(run(core, 600), bus.VoteRequest)
 
 

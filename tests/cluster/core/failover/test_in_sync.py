@@ -12,7 +12,8 @@ from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Send
 from starling.cluster.core.nodes_format import saved_text
-from starling.cluster.core.server_reports import DataLoaded, ReplicaReported, ReplicationStatus
+from starling.cluster.core.server_reports import DataLoaded, ReplicaReported
+from starling.protocol.data_state import DataEvent, DataState
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import SyncRecord
@@ -22,6 +23,7 @@ from tests.cluster.core.single_core import (
     add_member,
     deliver,
     execute,
+    link_status,
     make_core,
     node_id,
     rumor,
@@ -239,7 +241,7 @@ def restarted(**settings: Any) -> Core:
 def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
     core = restarted()
     assert core.replication.is_comparing_data
-    estimate = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
+    estimate = DataReport(Position("a" * 40, 10), Content.KEYS, DataState.BEHIND)
     core.execute(core.now_ms + 1, ReplicaReported(R2, estimate, is_estimate=True))
     core.execute(core.now_ms + 2000, ReplicaReported(R2, estimate, is_estimate=True))
     request, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
@@ -267,7 +269,8 @@ def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> N
         add_member(core, 4, slots=range(200, 300), epoch=4)
         add_member(core, 5, slots=range(300, 400), epoch=5)
         core.me.is_replica, core.me.primary_id = True, node_id(1)
-        core.execute(core.now_ms, ReplicationStatus(10, synced, 0))
+        core.replication.leave_shard()
+        core.execute(core.now_ms, link_status(core, 10, synced, 0))
         effects = deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
         (reply,) = sent(effects, bus.RestartedWithoutDataAck)
         assert reply.message.has_data is synced
@@ -284,12 +287,13 @@ def test_a_replica_does_not_decline_before_it_knows_its_new_primary() -> None:
 
 def test_a_replica_in_a_full_sync_defers_its_answer_to_a_restarted_primary() -> None:
     core = candidate(write_acks=1)
-    core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms, syncing=True))
+    core.execute(core.now_ms, link_status(core, 10, False, core.now_ms, syncing=True))
     assert not deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
-    core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
+    core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert reply.message.has_data
-    core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms, void=True))
+    core.replication.data.apply(DataEvent.DROP)
+    core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert not reply.message.has_data
 
@@ -300,9 +304,10 @@ def test_a_demoted_primary_has_usable_data_unless_it_had_just_restarted(
 ) -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
-    core.replication.is_comparing_data = had_restarted
+    if had_restarted:
+        core.replication.begin_comparing(DataState.RESTORED)
     deliver(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
-    core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
+    core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))
     (reply,) = sent(deliver(core, 2, bus.RestartedWithoutData(R2, 9)), bus.RestartedWithoutDataAck)
     assert reply.message.has_data is not had_restarted

@@ -5,10 +5,18 @@ from typing import Any
 from starling.cluster.core.admin_commands import AddSlots, Forget, Replicate
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import RoleChanged
-from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.slotset import SLOTS
-from tests.cluster.core.single_core import add_member, execute, fail, make_core, node_id, run, set_flags
+from tests.cluster.core.single_core import (
+    add_member,
+    execute,
+    fail,
+    link_status,
+    make_core,
+    node_id,
+    run,
+    set_flags,
+)
 
 FIRST, LAST = "0" * 40, "f" * 40
 
@@ -23,7 +31,7 @@ def spare(**settings: Any) -> Core:
     for number, of in ((12, 1), (13, 1), (14, 2)):
         add_member(core, number, of=of)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    execute(core, ReplicationStatus(5, True, 0))
+    execute(core, link_status(core, 5, True, 0))
     return core
 
 
@@ -54,7 +62,7 @@ def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None
     fail(core, 14)
     assert new_primaries(core, 4900) == []
     assert new_primaries(core, 1200) == [node_id(2)]
-    assert not core.replication.synced
+    assert not core.replication.data.state.is_complete
     assert new_primaries(core, 10_000) == []
 
 

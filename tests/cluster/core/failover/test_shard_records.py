@@ -9,7 +9,6 @@ import pytest
 from starling.cluster.core.admin_commands import FailoverCommand
 from starling.cluster.core.core import Core
 from starling.cluster.core.nodes_format import saved_text
-from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.codec import decode, encode
@@ -17,7 +16,16 @@ from starling.protocol.gossip.voter_messages import VoterState
 from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, voter
 from tests.cluster.core.failover.test_in_sync import R2, primary, propose
 from tests.cluster.core.failover.test_sync_records import is_stored, record, send_record
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, run, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    link_status,
+    make_core,
+    node_id,
+    rumor,
+    run,
+    sent,
+)
 
 SHARD = node_id(1)
 VERSION = 7
@@ -139,10 +147,10 @@ def test_a_replica_that_has_synced_from_an_overtaken_winner_does_not_take_over(
     core = candidate(write_acks=1)
     adopt(core)
     announce(core, 4, 5)
-    core.execute(core.now_ms, ReplicationStatus(500, has_synced, core.now_ms))
+    core.execute(core.now_ms, link_status(core, 500, has_synced, core.now_ms))
     if knows_reelection:
         announce(core, 1, 6)
-    core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms))
+    core.execute(core.now_ms, link_status(core, 500, False, core.now_ms))
     core.execute(core.now_ms, FailoverCommand("FORCE"))
     run(core, 1)
     epoch, records = core.current_epoch, (bus.SyncRecord(node_id(1), 6, 1, 0, (core.me.node_id,), SHARD),)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.protocol.data_state import DataState
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import config_set
@@ -18,7 +19,7 @@ def is_running(host):
 
 
 def await_replacement(cluster, host, timeout_ms=5000):
-    cluster.until(lambda: host.node.replication.has_partial_writes, timeout_ms)
+    cluster.until(lambda: host.node.replication.data.state is DataState.TORN, timeout_ms)
 
 
 def assert_no_trace(cluster):

@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.data_state import DataEvent
 from starling.protocol.history import Offer
 from starling.protocol.position import Position
 from starling.tools.sim.nodes.cluster import SimCluster
@@ -68,7 +69,7 @@ def test_a_standalone_replica_is_ready_once_it_has_caught_up(single: SingleNode)
     replication.link.state = "connected"
     replication.resume(Offer(Position("a" * 40, 5), 5), 0, 0, as_replica=True)
     assert why_not_ready(single.node.server) == NOT_IN_SYNC
-    replication.partial_sync_accepted(5)
+    replication.data.apply(DataEvent.CATCH_UP)
     assert why_not_ready(single.node.server) == ""
 
 

@@ -184,6 +184,8 @@ def test_a_removed_flushall_brings_the_data_back_to_all_nodes():
     nodes.stop("kill", *nodes.hosts)
     edit(nodes.primary, encode_command([b"FLUSHALL"]), b"")
     start_all(nodes.hosts)
+    nodes.until(lambda: logged(nodes.primary, "edited to undo a FLUSHALL"), 10_000)
+    assert nodes.primary.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     nodes.check(full_syncs=2)
     nodes.restart(*nodes.hosts)
     nodes.check(full_syncs=2)

@@ -53,7 +53,9 @@ def test_a_load_outlasts_a_change_of_primary(kind):
     release()
     cluster.run(500)
     assert stored(loading) == 1
-    assert not loading.node.core.replication.synced  # It may lack writes that the successor has acknowledged.
+    assert (
+        not loading.node.core.replication.data.state.is_complete
+    )  # It may lack writes that the successor has acknowledged.
     successor.start()
     cluster.primary.start()
     cluster.assert_nothing_lost()
@@ -96,7 +98,7 @@ def test_a_promotion_after_a_failed_load_falls_back_on_the_files(readable):
     replica = shard.replica
     replica.disk.errors.fail("EIO", ["files.read_parts"])
     resync(replica)
-    shard.until(lambda: replica.node.replication.data_discarded, 10_000)
+    shard.until(lambda: replica.node.replication.data.state.is_discarded, 10_000)
     shard.primary.crash()
     for refused in (shard.held_by(replica), *map(replica.call, ("DBSIZE", "SAVE", "BGSAVE", "SYNC"))):
         assert isinstance(refused, ErrorReply)

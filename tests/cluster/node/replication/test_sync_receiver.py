@@ -148,7 +148,7 @@ def test_an_invalid_snapshot_keeps_the_old_data(load: str, bad: bytes) -> None:
     assert keys(single.node) == {b"old"}
     assert single.logged("Failed trying to load the MASTER synchronization DB")
     assert not single.disk.contents
-    assert not single.node.replication.data_discarded
+    assert not single.node.replication.data.state.is_discarded
 
 
 def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
@@ -159,15 +159,15 @@ def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(bad)) + bad)
     assert keys(single.node) == set()
     replication = single.node.replication
-    assert replication.data_discarded
+    assert replication.data.state.is_discarded
     assert replication.offset == 0
-    assert single.node.core_host.replication_status().void
+    assert single.node.core_host.replication_status().offset == 0
     fresh_id = replication.id.encode()
     single.simulation.run_for(1100)
     assert primary.psync_ids[-1] == fresh_id != HISTORY
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single.node) == {b"new"}
-    assert not replication.data_discarded
+    assert not replication.data.state.is_discarded
 
 
 def test_an_empty_node_may_load_from_the_socket() -> None:

@@ -1,0 +1,157 @@
+"""Elections, reads, INFO and restarts agree on copies that are behind or damaged."""
+
+import pytest
+
+from starling.tools.sim.nodes.aof_damage import damage_aof
+from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.network import SimLink
+from tests.cluster.node.replication.shard import AOF, KEY, Shard
+from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import crash_all, info_fields, is_error, logged, standalone, start_all
+
+pytestmark = pytest.mark.slow
+SMALL_BACKLOG = {"appendonly": "yes", "repl_backlog_size": "16kb"}
+
+
+def throttle(monkeypatch, primary, replica):
+    """Limits the replication stream to about 20 kB/s."""
+    transmit = SimLink._transmit
+
+    def slowly(link, data):
+        if not data or (link.local_address, link.peer_address[0]) != ((primary.host, PORT), replica.host):
+            transmit(link, data)
+            return
+        for at in range(0, len(data), 2000):
+            part = data[at : at + 2000]
+            transmit(link, part)
+            if len(link._leaving) > 1:
+                link._leaving[-1] = link._leaving[-2][0] + 50 * len(part), part
+
+    monkeypatch.setattr(SimLink, "_transmit", slowly)
+
+
+def write_300_kb(primary):
+    for number in range(100):
+        assert primary.call("SET", f"{KEY}{number}", b"x" * 3000) == b"OK"
+
+
+def cluster_info(host):
+    return info_fields(host.call("CLUSTER", "INFO"))
+
+
+@pytest.mark.parametrize("gap_is_in", ["AOF", "backlog", "socket"])
+def test_a_replica_that_is_catching_up_after_a_long_stall_is_not_elected(monkeypatch, gap_is_in):
+    shard = Shard(
+        appendonly="yes",
+        repl_backlog_size="16kb" if gap_is_in == "AOF" else "1mb",
+        cluster_node_timeout="1000",
+        cluster_replica_validity_factor="6",
+        repl_ping_replica_period="1",
+    )
+    primary, replica = shard.primary, shard.replica
+    shard.write()
+    replica.world.pause()
+    if gap_is_in != "socket":
+        primary.call("CLIENT", "KILL", "TYPE", "replica")
+    shard.run(9000)
+    throttle(monkeypatch, primary, replica)
+    write_300_kb(primary)
+    replica.world.resume()
+    shard.until(lambda: replica.node.server.stored_count() > 20, 10_000)
+    primary.crash()
+    replica.call("CLIENT", "KILL", "TYPE", "master")
+    shard.run(4000)
+    assert cluster_info(replica).get("cluster_failover_blocked") == "data-too-old"
+    monkeypatch.undo()
+    primary.start()
+    shard.settle()
+    assert primary.call("DBSIZE") == replica.call("DBSIZE") == 101
+
+
+@pytest.mark.parametrize("kind", ["cluster", "standalone"])
+def test_catching_up_after_a_restart_counts_as_syncing(monkeypatch, kind):
+    settings = SMALL_BACKLOG | {"replica_serve_stale_data": "no", "repl_diskless_sync_delay": "0"}
+    cluster = Shard(1, **settings) if kind == "cluster" else standalone(2, **settings)[0]
+    primary, replica = cluster.hosts
+
+    def connect():
+        if kind == "standalone":
+            replica.call("REPLICAOF", primary.host, str(PORT))
+        cluster.until(lambda: replica.node.replication.link_up and replica.node.aof.matches_memory, 5000)
+
+    def report():
+        fields, client = info_fields(replica.call("INFO", "replication")), cluster.client(replica.host)
+        client.call("READONLY")
+        reads = client.call("GET", KEY), client.call("EVAL_RO", "return redis.call('GET', KEYS[1])", "1", KEY)
+        values = {None if is_error(each, b"") else each for each in reads}
+        return fields["master_link_status"], fields["master_sync_in_progress"], client.call("ROLE")[3], values
+
+    connect()
+    primary.call("SET", KEY, "old")
+    cluster.run(1500)
+    replica.crash()
+    write_300_kb(primary)
+    primary.call("SET", KEY, "new")
+    throttle(monkeypatch, primary, replica)
+    replica.start()
+    connect()
+    assert report() == ("down", "1", b"sync", {None})
+    cluster.until(lambda: replica.node.replication.offset == primary.node.replication.offset, 30_000)
+    assert report() == ("up", "0", b"connected", {b"new"})
+    assert primary.node.replication.full_syncs == 1
+
+
+def killed_shard(kind, acks):
+    settings = AOF | {"cluster_write_acks": acks, "cluster_node_timeout": "1000"}
+    shard = Shard(3, 2, **settings) if kind == "sharded" else Unsharded(**settings)
+    shard.write()
+    shard.run(1200)
+    crash_all([shard.primary, *shard.replicas])
+    return shard
+
+
+@pytest.mark.ci_cases(4)
+@pytest.mark.parametrize(("kind", "acks"), [("unsharded", "1"), ("sharded", "0"), ("sharded", "1")])
+@pytest.mark.parametrize("index", range(3))
+@pytest.mark.parametrize("then", ["", "restart", "torn write"])
+def test_a_damaged_aof_never_replaces_an_intact_copy(kind, acks, index, then):
+    shard = killed_shard(kind, acks)
+    damaged = [*shard.replicas, shard.primary][index]
+    assert damage_aof(damaged, "flip-bit")
+    if then == "torn write":
+        last = max(name for name in damaged.disk.contents if name.endswith(".incr.aof"))
+        damaged.disk.contents[last] += b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3"
+    damaged.start()
+    assert logged(damaged, "Wrong AOF checksum")
+    shard.run(500)
+    if then == "restart":  # The node has appended a checksum that matches the damaged file.
+        shard.restart(damaged)
+    start_all(each for each in shard.replicas if not each.world.alive)
+    shard.until(lambda: any(each.core.serving[0] for each in shard.alive()), 15_000)
+    assert shard.owner() is not damaged
+    start_all(each for each in shard.hosts if not each.world.alive)
+    shard.assert_nothing_lost()
+    shard.until(lambda: damaged.node.aof.matches_memory, 5000)
+    shard.run(200)
+    shard.restart(damaged)
+    assert damaged.core.replication.data.state.is_complete
+
+
+def test_an_edited_replica_serves_only_after_a_takeover():
+    shard = killed_shard("sharded", "0")
+    assert damage_aof(shard.replica, "delete-command")
+    shard.written.pop()
+    shard.replica.start()
+    shard.run(5000)
+    assert cluster_info(shard.replica).get("cluster_failover_blocked") == "damaged-data"
+    assert shard.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    start_all([shard.primary, shard.replicas[1]])
+    shard.assert_nothing_lost()
+
+
+def test_a_shard_whose_copies_are_all_damaged_returns_by_itself():
+    shard = killed_shard("unsharded", "1")
+    assert all(damage_aof(each, "delete-command") for each in shard.hosts)
+    shard.written.pop()
+    start_all(shard.hosts)
+    shard.assert_nothing_lost()
