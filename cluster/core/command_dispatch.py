@@ -18,6 +18,8 @@ from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Content
 
+_NEED_THE_ID = admin.Meet, admin.Replicate, admin.FailoverCommand, admin.BumpEpoch, admin.AddSlots
+
 
 @dataclass(eq=False, repr=False)
 class CommandDispatch:
@@ -28,11 +30,14 @@ class CommandDispatch:
     _slot_map: parts.SlotMap
     _replication: parts.Replication
     _management: parts.Management
+    _identity: parts.Identity
     _to: Components
 
     def execute(self, command: admin.AdminCommand) -> str:
         if self._slot_map.own_migrations:
             admission.check_command(self._members, self._slot_map, command)
+        if self._identity.used_at and isinstance(command, _NEED_THE_ID):
+            raise admin.CommandRefused(f"ERR {self._identity.refusal}")
         if self._env.settings.unsharded:
             unsharded.check_command(self._members, self._voters, command)
         match command:
@@ -82,6 +87,8 @@ class CommandDispatch:
 
     def _execute_other(self, command: admin.AdminCommand) -> None:
         match command:
+            case reports.DataDescribed():
+                self._to.restart.compare_again(command.data)
             case reports.ConnectionRefused():
                 self._to.crashes.refused(command.host, command.port)
             case reports.HostnameResolved():
@@ -100,6 +107,7 @@ class CommandDispatch:
     def _data_loaded(self, report: reports.DataLoaded) -> None:
         self._to.atomic.inherit_replicated()
         self._to.restored.data_loaded(report)
+        self._to.old_copy.data_loaded(report.data)
         self._to.restart.data_loaded(report.data)
         has_data = report.data.content is Content.KEYS or report.data.state.is_complete
         self._to.roles.set_loading(report.data.state.is_flawed or not has_data)
@@ -119,6 +127,7 @@ class CommandDispatch:
             self._to.agreement.note_override()
         if revives:
             self._to.voter_changes.drop_unreachable()
+        self._to.old_copy.took_over()
         self._to.shared.catch_up.took_over()
 
     def _execute_slot_command(self, command: admin.AdminCommand) -> None:

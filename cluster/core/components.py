@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import partial
+from dataclasses import replace
 
 from starling.cluster.core import nodes_format
 from starling.cluster.core.admin_commands import (
@@ -37,6 +37,9 @@ from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.health import Health
+from starling.cluster.core.identity.check import IdentityCheck
+from starling.cluster.core.identity.old_copy import OldCopy
+from starling.cluster.core.identity.witness import Witness
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.capabilities import CapabilityExchange
 from starling.cluster.core.membership.members import Membership, MembershipListener
@@ -70,6 +73,7 @@ class Components:
         self._build_failover()
         self._build_slot_migration()
         self._build_services()
+        self._build_identity()
         self._collect_timers()
 
     def _build_membership(self) -> None:
@@ -113,10 +117,9 @@ class Components:
             self.slots, self.roles, self.anti_entropy,
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )  # fmt: skip
-        start_over = partial(self.reset, Reset(hard=True, keys=0))
         self.discovery = Discovery(
             env, outbox, members, voters, slot_map, replication, management, self.membership, self.addresses,
-            self.announcer, self.roles, start_over,
+            self.announcer, self.roles, self._start_over,
         )  # fmt: skip
 
     def _build_voting(self) -> None:
@@ -178,8 +181,8 @@ class Components:
         )  # fmt: skip
         self.restored = RestoredReplica(env, members, replication, self.prober)
         self.restart = Restart(
-            env, outbox, members, voters, slot_map, replication, management, self.records, self.in_sync,
-            self.manual,
+            env, outbox, members, voters, slot_map, replication, management, state.identity, self.records,
+            self.in_sync, self.manual,
         )  # fmt: skip
         self.grants = EpochGrants(
             env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
@@ -218,12 +221,25 @@ class Components:
             self._drop_removed, self.discovery,
         )  # fmt: skip
         self.shared = self.autopilot.shared
-        self.health = Health(env, members, voters, slot_map, replication, management)
+        self.health = Health(env, members, voters, slot_map, replication, management, state.identity)
         self.publishing = Publishing(env, outbox, members, self.stats)
+
+    def _build_identity(self) -> None:
+        state = self._state
+        outbox, members, voters, epochs = state.outbox, state.members, state.voters, state.epochs
+        self.witness = Witness(outbox, members, voters, self.records)
+        self.old_copy = OldCopy(
+            outbox, members, state.slot_map, epochs, state.replication, self.roles, self.slots, self.records,
+            self.in_sync, self.voter_changes,
+        )  # fmt: skip
+        self.id_check = IdentityCheck(
+            state.env, outbox, members, voters, epochs, state.management, state.identity, self.announcer,
+            self.old_copy, self._start_over, self._joined,
+        )  # fmt: skip
 
     def _collect_timers(self) -> None:
         """Collects the tick() and deadline_ms() methods of the gossip, failover and other protocol objects,
-        in the order in which Core.tick() runs them.
+        in the order in which tick() runs them.
         """
         timed_components = (
             self.gossip,
@@ -247,9 +263,22 @@ class Components:
             self.publishing,
             self.capabilities,
         )
-        self.ticks = (*(each.tick for each in timed_components), self.roles.leave_replica_chain)
+        self._ticks = (*(each.tick for each in timed_components), self.roles.leave_replica_chain)
         updated_components = (self.health, self.grants, self.atomic, self.autopilot, self.shared)
-        self.deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
+        self._deadlines = tuple(
+            each.deadline_ms for each in (self.id_check, *timed_components, *updated_components)
+        )
+
+    def tick(self) -> None:
+        self.id_check.tick()
+        for tick in (self.capabilities.tick,) if self.id_check.pauses_timers else self._ticks:
+            tick()
+
+    def deadlines_ms(self) -> list[int]:
+        deadlines = self._deadlines
+        if self.id_check.pauses_timers:
+            deadlines = self.id_check.deadline_ms, self.capabilities.deadline_ms
+        return [due_ms for deadline_ms in deadlines if (due_ms := deadline_ms()) is not None]
 
     def update(self) -> None:
         """Lets the components react to the input that has just been handled."""
@@ -264,6 +293,7 @@ class Components:
         self.gossip.flush()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
+        self._state.identity.restore(members_have_check=loaded.members_have_check)
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
         self._state.promises.note_duration(self._state.env.now_ms, loaded.promise_ms)
@@ -291,11 +321,28 @@ class Components:
         self.anti_entropy.was_away()
         self.capabilities.ask_all()
 
+    def _joined(self, is_old: bool) -> None:
+        """Makes up for the messages that were dropped during the id check."""
+        self.gossip.clear()
+        self.announcer.claim()
+        self.prober.start_over()
+        self.restart.joined()
+        self.anti_entropy.was_away()
+        if is_old:
+            self.health.restarted()
+            self._state.promises.restarted()
+            self.capabilities.ask_all()
+            self.shared.catch_up.was_away()
+
+    def _start_over(self) -> None:
+        self.reset(Reset(hard=True, keys=0))
+
     def reset(self, command: Reset) -> None:
         was_replica, old_id = self._state.members.me.is_replica, self._state.members.me.node_id
-        self.membership.reset(command)
+        self.membership.reset(replace(command, hard=True) if self._state.identity.used_at else command)
         self._state.replication.disown_files()
         if self._state.members.me.node_id != old_id:
+            self.id_check.end()
             self.records.reset()
             self._state.replication.keep_in_sync(())
         self.agreement.reset()
@@ -313,7 +360,7 @@ class Components:
             return False
         match fact:
             case bus.MemberFact():
-                return self.membership.merge(fact)
+                return self._merge_member(fact, source)
             case bus.ClaimFact():
                 if self.candidate.has_lost_promotion(fact):
                     primary = self._state.members.peers[fact.node_id]
@@ -325,6 +372,14 @@ class Components:
                 return self.suspicion.merge_suspicion(fact)
             case bus.FailFact():
                 return self.suspicion.merge_fail(fact, source)
+
+    def _merge_member(self, fact: bus.MemberFact, source: Peer) -> bool:
+        if fact.node_id == self._state.members.me.node_id and self.id_check.yield_to(fact):
+            return False
+        is_news = self.membership.merge(fact)
+        if not is_news and fact.node_id == source.node_id:
+            self.witness.notify_moved(source, fact)
+        return is_news
 
     def _merge_claim(self, fact: bus.ClaimFact) -> bool:
         is_news = self.slots.merge(fact)
@@ -348,10 +403,11 @@ class Components:
         self.atomic.grants.stop()
         self.atomic.target.voters_changed()
 
-    def _member_changed(self, peer: Peer) -> None:
+    def _member_changed(self, peer: Peer, before: bus.MemberFact) -> None:
         """Rechecks a member's supported features and clears any suspicion of it, after it has joined or
         announced a higher SWIM incarnation number.
         """
+        self.witness.notify_moved(peer, before)
         self.capabilities.member_changed(peer)
         self.restored.member_returned(peer)
         self.suspicion.came_back(peer)

@@ -106,20 +106,21 @@ class Core:
         self.slot_map, self.epochs, self.votes = state.slot_map, state.epochs, state.votes
         self.promises, self.replication, self.management = state.promises, state.replication, state.management
         self.settings, self.me, self.peers = state.env.settings, state.members.me, state.members.peers
+        self.identity = state.identity
         self.owners = state.slot_map.owners
         self.serving = state.slot_map.serving
         self.reading = state.slot_map.reading
         self.migrating, self.importing = state.slot_map.migrating, state.slot_map.importing
         self.queries = Queries(state.env, state.members, state.voters, state.slot_map, state.replication)
-        self.route = Router(state.env, state.members, state.slot_map).route
+        self.route = Router(state.env, state.members, state.slot_map, state.identity).route
         self._components = components = Components(state)
         self._messages = MessageDispatch(
             state.outbox, state.members, state.slot_map, state.epochs, state.promises, state.replication,
-            components,
+            state.identity, components,
         )  # fmt: skip
         self._commands = CommandDispatch(
             state.env, state.outbox, state.members, state.voters, state.slot_map, state.replication,
-            state.management, components,
+            state.management, state.identity, components,
         )  # fmt: skip
         self._render = partial(nodes_format.saved_text, state)
         self.discovery = components.discovery
@@ -159,8 +160,7 @@ class Core:
     def tick(self, now_ms: int) -> None:
         """Runs all timers that are due, such as those for probes, gossip retransmissions and elections."""
         self._begin(now_ms)
-        for tick in self._components.ticks:
-            tick()
+        self._components.tick()
         self._settle()
 
     def deadline_ms(self) -> int:
@@ -234,9 +234,7 @@ class Core:
         self.outbox.end_input(self._render)
 
     def _next_deadline_ms(self) -> int:
-        deadlines = [
-            due_ms for deadline_ms in self._components.deadlines if (due_ms := deadline_ms()) is not None
-        ]
+        deadlines = self._components.deadlines_ms()
         if self.outbox.save_due_ms is not None:
             deadlines.append(self.outbox.save_due_ms)
         return min(deadlines)

@@ -14,6 +14,7 @@ from starling.cluster.core.failover.ranking import strict_rank
 from starling.cluster.core.state.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared
+from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
 from starling.protocol.values import value
 
 _ELECTION_START_MS = 1500
@@ -22,7 +23,7 @@ _RANKING_MS = 100
 _PROMISE_NOTHING = (
     *(bus.Probe, bus.ProbeRequest, bus.IndirectAck, bus.AddressHint),
     *(bus.FailureReports, bus.CrashCheck, bus.CrashConfirmed, bus.LastWrite),
-    *(bus.RumorAcks, bus.ViewRequest),
+    *(bus.RumorAcks, bus.ViewRequest, IdCheck, IdStatus, IdInUse),
     *(bus.Published, bus.ShardPublished, bus.PublishAck),
     *(bus.DiskCheckRequest, bus.TakeOverRequest, bus.PausedOffset, bus.VoteRefused),
     *(shared.StampRequest, shared.StampReply, shared.ChunkRequest, shared.Chunk, shared.EditRequest),

@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple, TypeAlias
 
 from starling.cluster.core.data.autopilot_io import AutopilotEffect
 from starling.cluster.core.data.shared_io import SaveShared, SharedEffect
+from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import Message
 from starling.protocol.values import value
 
@@ -77,6 +78,18 @@ class DataDiscarded:
 @value
 class ServingChanged:
     """The role, slots or cluster state changed, so the server should retry its postponed requests."""
+
+
+@value
+class IdentityChanged:
+    """This process now holds its node id and may replicate, or has lost it and must stop."""
+
+
+@value
+class DataDoubted:
+    """This primary must compare its data again, in `state`. The server answers with DataDescribed."""
+
+    state: DataState
 
 
 @value
@@ -193,6 +206,8 @@ Effect: TypeAlias = (
     | SlotsChanged
     | DataDiscarded
     | ServingChanged
+    | IdentityChanged
+    | DataDoubted
     | MigrationsChanged
     | MigrationEnded
     | PauseWrites

@@ -34,6 +34,7 @@ class Health:
     _slot_map: parts.SlotMap
     _replication: parts.Replication
     _management: parts.Management
+    _identity: parts.Identity
 
     def __post_init__(self) -> None:
         self._me, self._settings = self._members.me, self._env.settings
@@ -50,6 +51,7 @@ class Health:
         """Stops serving after a restart until a majority confirms that our slots were not taken over."""
         self._restarted_ms = self._env.now_ms
         self._restarting = True
+        self._confirmed_by.clear()
         self._needs_confirmation = True
 
     def stalled(self, next_probe: int) -> None:
@@ -86,7 +88,7 @@ class Health:
 
     def update(self) -> None:
         """Recomputes the cluster state (ok or fail) and the slots that we serve, after every event."""
-        ok = self._is_covered()
+        ok = self._is_covered() and not self._identity.used_at
         if self._restarting and self._me.is_replica:
             # It has stepped down, and must not wait when it wins an election later.
             self._needs_confirmation = False

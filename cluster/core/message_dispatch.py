@@ -6,11 +6,15 @@ from dataclasses import dataclass
 
 from starling.cluster.core.components import Components
 from starling.cluster.core.effects import Address
+from starling.cluster.core.membership.standing import address_of
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
+from starling.cluster.core.state.outbox import needs_id
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
+from starling.protocol.gossip.discovery import Removed
+from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 
 
@@ -22,11 +26,16 @@ class MessageDispatch:
     _epochs: parts.Epochs
     _promises: parts.Promises
     _replication: parts.Replication
+    _identity: parts.Identity
     _to: Components
 
     def receive(self, source: Address, message: bus.Message) -> None:
-        if self._to.discovery.receive(source, message):
+        if not self._identity.is_held and needs_id(message) and not isinstance(message, Removed):
+            self._outbox.note_contact(address_of(source, message))
+        elif self._to.discovery.receive(source, message):
             pass
+        elif not self._identity.is_held or isinstance(message, IdCheck | IdStatus | IdInUse):
+            self._receive_id_check(source, message)
         elif isinstance(message, bus.Meet):
             self._to.membership.receive_meet(source, message)
         elif isinstance(message, bus.Welcome):
@@ -35,10 +44,29 @@ class MessageDispatch:
             self._epochs.see(message.epoch)
             if isinstance(message, bus.AddressHint):
                 self._to.addresses.receive(source, message)
+            elif isinstance(message, bus.Probe) and peer.stale():
+                self._send_current_owners(peer, source)
             self._outbox.answer_by_link(source.by_link)
             self.receive_from(peer, message)
             if source.host != peer.host:
                 self._to.addresses.observed_at(peer, source.host)
+
+    def _receive_id_check(self, source: Address, message: bus.Message) -> None:
+        """These messages change nothing in our view, because either side may be a second process."""
+        match message:
+            case IdStatus():
+                self._to.id_check.receive_status(source, message)
+            case _ if self._identity.used_at or message.sender == self._members.me.node_id:
+                pass
+            case IdCheck():
+                self._to.witness.receive_check(source, message)
+            case IdInUse():
+                self._to.witness.receive_in_use(message)
+            case _ if (peer := self._members.get(message.sender)) is not None:
+                self._outbox.answer_by_link(source.by_link)
+                self.receive_from(peer, message)
+                if isinstance(message, bus.RumorAcks):
+                    self._to.id_check.capabilities_answered(peer)
 
     def receive_from(self, peer: Peer, message: bus.Message) -> None:
         match message:
@@ -154,8 +182,6 @@ class MessageDispatch:
     def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
         successor = self._members.slotless_successor(peer)
         stale = peer.stale() or successor is not None or self._to.voter.voted_to_replace(peer)
-        if peer.stale():
-            self._send_current_owners(peer)
         if successor is not None:
             self._outbox.send_claim(peer, successor)
         promise_ms = 0 if stale else self._promises.promise(peer, message)
@@ -168,12 +194,15 @@ class MessageDispatch:
         self._to.capabilities.probed_by(peer, message)
         self._to.anti_entropy.compare(peer, message.view)
 
-    def _send_current_owners(self, peer: Peer) -> None:
+    def _send_current_owners(self, peer: Peer, source: Address) -> None:
         """Corrects a member that still claims slots it has lost, by sending it the slots and config epochs of
-        their current owners.
+        their current owners. It must step down even if we have a wrong address for it.
         """
         lost = slotset.without(peer.claims, peer.owned)
         for node_id in sorted(self._slot_map.owners.among(lost)):
             owner = self._members.peers[node_id]
             if owner is not peer:
                 self._outbox.send_claim(peer, owner)
+                if source[:2] != (peer.host, peer.bus_port):
+                    update = bus.Update(*self._outbox.header(), owner.claim_fact())
+                    self._outbox.send(source, update, reliable=source.by_link)

@@ -20,6 +20,7 @@ therefore announces that `end` closes the line. It comes before lastVoteEpoch, w
 
 Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
+- `idCheck`: the members run a release that answers the check of this node's id (identity/).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -180,6 +181,8 @@ def saved_text(state: State) -> str:
         f"vars currentEpoch {state.epochs.current} format 2 lastVoteEpoch {state.epochs.last_vote} "
         f"incarnation {_UNSHARDED * state.env.settings.unsharded}{state.members.saved_incarnation}"
     )
+    if state.identity.members_have_check():
+        lines[-1] += " idCheck 1"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -237,6 +240,7 @@ class SavedView:
     current_epoch: int = 0
     last_vote_epoch: int = 0
     incarnation: int = 0
+    members_have_check: bool = False
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -353,6 +357,7 @@ class _Parser:
             raise self._fail(f"bad migrations: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
+        view.members_have_check = "idCheck" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:

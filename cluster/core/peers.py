@@ -50,7 +50,8 @@ class Peer:
 
     Failover:
 
-    - `health`, `priority`, `link_down`: as in its last Probe or Ack. An older release has the defaults.
+    - `health`, `priority`, `link_down`, `saved_id`, `saved_offset`: as in its last Probe or Ack. An older
+      release has the defaults.
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/epoch_grants.py).
@@ -101,6 +102,8 @@ class Peer:
     health: NodeHealth = NodeHealth.OK
     priority: int = DEFAULT_PRIORITY
     link_down: bool = False
+    saved_id: str = ""
+    saved_offset: int = 0
     capabilities: Capability | None = None
     capabilities_valid_until: int = 0
     client_endpoint: ClientEndpoint = NO_CLIENT_ENDPOINT
@@ -127,6 +130,7 @@ class Peer:
         if message.offset >= self.missed_offset:
             self.missed_ms = 0
         self.priority, self.link_down = message.priority, message.link_down
+        self.saved_id, self.saved_offset = message.saved_id, message.saved_offset
         if self.health != message.health:
             self.health = NodeHealth(message.health)
 

@@ -8,7 +8,7 @@ from typing import TypeAlias
 from starling.cluster.core.data.saved_data import SavedData
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
-from starling.protocol.position import DataReport
+from starling.protocol.position import DataReport, Position
 from starling.protocol.values import value
 
 
@@ -24,6 +24,7 @@ class ReplicationStatus:
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
     - `online_replicas`: the ids of the replicas that receive this node's stream.
     - `sync_failed`: this replica's last attempt to sync has failed.
+    - `fsynced`: the position of the AOF, if all of it is fsynced.
     """
 
     offset: int
@@ -36,6 +37,7 @@ class ReplicationStatus:
     health: NodeHealth = NodeHealth.OK
     online_replicas: tuple[str, ...] = ()
     sync_failed: bool = False
+    fsynced: Position | None = None
 
 
 @value
@@ -46,6 +48,13 @@ class DataLoaded:
 
     data: DataReport
     verified: SavedData | None = None
+
+
+@value
+class DataDescribed:
+    """Answers a DataDoubted request."""
+
+    data: DataReport
 
 
 @value
@@ -157,6 +166,7 @@ class DataSetAside:
 ServerReport: TypeAlias = (
     ReplicationStatus
     | DataLoaded
+    | DataDescribed
     | DataSaved
     | WritesSaved
     | ConfigSaved

@@ -241,6 +241,7 @@ class ServerNode:
             engine=engine,
             write_acks=self.write_acks,
             data_set=self.data_set,
+            aof=self.aof,
             archiver=archiver,
             open_slots=self.open_slots,
             migrations=self.migrations,

@@ -75,6 +75,9 @@ class Capability(IntFlag):
     SPLIT_READS = 1 << 16
     """The node serves a routed MGET, EXISTS or TOUCH for several of its slots."""
 
+    ID_CHECK = 1 << 17
+    """The node checks that no other process has its node id, and answers the checks of others."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

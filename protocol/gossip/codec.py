@@ -44,11 +44,13 @@ from starling.protocol.gossip.fields import (
     VERSION,
     Layout,
     MalformedFrame,
+    enumeration,
     facts,
     many,
     optional,
     record,
 )
+from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import (
     FACT_KINDS,
     VERSION_MAX,
@@ -213,7 +215,8 @@ _VOTER_LIST = record(VoterList, {"ballot": VERSION, "version": VERSION, "ids": _
 _BY_VOTER = {"voters_version": VERSION}
 _LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
-_HEALTH = {"health": U8, "priority": U32, "link_down": FLAG}
+_SAVED = {"saved_id": OPTIONAL_ID, "saved_offset": U64}
+_HEALTH = {"health": U8, "priority": U32, "link_down": FLAG, **_SAVED}
 
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
 # unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.
@@ -230,6 +233,21 @@ _LAYOUTS: dict[int, Layout] = {
         added={"cluster_id": OPTIONAL_ID, "is_unsharded": FLAG},
     ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
+    120: Layout(IdCheck, {"run": U64, "host": HOST, "bus_port": PORT}),
+    121: Layout(
+        IdStatus,
+        {
+            "run": U64,
+            "node_id": NODE_ID,
+            "finding": enumeration(Finding),
+            "member": optional(_MEMBER),
+            "claim": optional(_CLAIM),
+            "record": optional(_SYNC_RECORD),
+            "voters": optional(_VOTER_LIST),
+            **_SAVED,
+        },
+    ),
+    122: Layout(IdInUse, {"run": U64}),
     3: Layout(Probe, _PROBE, added=_HEALTH),
     4: Layout(
         Ack,

@@ -388,6 +388,9 @@ class Probe(Message):
 
     `health` is the sender's NodeHealth. In an unsharded cluster, `priority` is its replica-priority, and
     `link_down` says that it is a replica without a working link to its primary.
+
+    A node that fsyncs every write adds the replication position of its files as `saved_id` and
+    `saved_offset`. An older copy of those files can then be recognized.
     """
 
     kind: ClassVar[str] = "ping"
@@ -398,6 +401,8 @@ class Probe(Message):
     health: int = 0
     priority: int = DEFAULT_PRIORITY
     link_down: bool = False
+    saved_id: str = ""
+    saved_offset: int = 0
 
 
 @value
@@ -424,6 +429,8 @@ class Ack(Message):
     health: int = 0
     priority: int = DEFAULT_PRIORITY
     link_down: bool = False
+    saved_id: str = ""
+    saved_offset: int = 0
 
 
 @value

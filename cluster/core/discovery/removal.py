@@ -23,6 +23,7 @@ from starling.cluster.core.membership.standing import reply
 from starling.cluster.core.server_reports import DataSetAside
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import Hello, Removed
+from starling.protocol.gossip.identity import IdCheck
 from starling.protocol.gossip.messages import Meet, Message, Probe
 
 RETRY_MS = 5000
@@ -45,7 +46,7 @@ class Removal:
 
     def notify(self, source: Address, message: Message) -> None:
         """Answers a message from a removed node. Any live node soon sends one of the kinds answered here."""
-        if isinstance(message, Probe | Hello | Meet):
+        if isinstance(message, Probe | Hello | Meet | IdCheck):
             notice = Removed(*self._outbox.header(), message.sender, self._management.cluster_id)
             reply(self._outbox, source, message, notice)
 

@@ -525,7 +525,7 @@ class Candidate:
         self._epochs.set_config_epoch(config_epoch)
         self._outbox.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
         self._roles.abandon_failover()
-        self._roles.promote(slots)
+        self._roles.promote(slots, self._members.shard_id(self._me))
         self._slots.take_over(slots)
 
     def has_lost_promotion(self, claim: ClaimFact) -> bool:

@@ -223,10 +223,7 @@ class InSyncSets:
         if record is None:
             return
         if not self._slot_map.can_be_failed_over():
-            self._record = self.agreed = self.proposed = None
-            self._lease.give_up()
-            self._reelection.abandon()
-            self._outbox.emit(InSyncChanged())
+            self.abandon()
         elif self._is_outdated(record):
             self._propose(record.members)
         elif self._request.is_due:
@@ -236,6 +233,12 @@ class InSyncSets:
                 self._reelection.fenced_at > record.config_epoch or self._has_inherited_fence()
             ):
                 self._reelection.start_soon()
+
+    def abandon(self) -> None:
+        self._record = self.agreed = self.proposed = None
+        self._lease.give_up()
+        self._reelection.abandon()
+        self._outbox.emit(InSyncChanged())
 
     def _has_inherited_fence(self) -> bool:
         return self._voters.hand_over_state and self._records.has_voted_against(self._me)

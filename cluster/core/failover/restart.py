@@ -53,6 +53,7 @@ class Restart:
     _slot_map: parts.SlotMap
     _replication: parts.Replication
     _management: parts.Management
+    _identity: parts.Identity
     _records: SyncRecords
     _in_sync: InSyncSets
     _manual: ManualFailover
@@ -87,6 +88,20 @@ class Restart:
         if self._replicas_at_start:
             self._replication.begin_comparing(loaded.state)
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
+
+    def compare_again(self, data: DataReport) -> None:
+        """Starts over with data that has turned out to be old. So may our list of replicas be."""
+        self._reports.clear()
+        self.loaded = data
+        self.data_loaded(data)
+        if not self._me.is_replica:
+            self._replication.begin_comparing(data.state)
+        self._next_check_ms = self._env.now_ms + RECONNECT_MS
+
+    def joined(self) -> None:
+        """The replicas of a primary that has moved could not find it before."""
+        if self._replication.is_comparing_data:
+            self._started_ms = self._env.now_ms
 
     def _has_slots(self) -> bool:
         me = self._me
@@ -157,7 +172,8 @@ class Restart:
         self._reports.clear()
 
     def deadline_ms(self) -> int | None:
-        return max(self._next_check_ms, self._env.now_ms) if self._replication.is_comparing_data else None
+        is_due = self.loaded is not None and self._replication.is_comparing_data
+        return max(self._next_check_ms, self._env.now_ms) if is_due else None
 
     def tick(self) -> None:
         if self.loaded is None:
@@ -170,6 +186,8 @@ class Restart:
 
     def _decide(self, loaded: DataReport) -> None:
         self.needs_operator = False
+        if self._identity.used_at:
+            return
         self._drop_expired_reports(loaded)
         better = self._better_replicas(loaded)
         if self._must_wait(better):

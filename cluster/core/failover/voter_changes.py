@@ -104,6 +104,8 @@ class VoterChanges:
         if voters.unsharded_list is not None and voters.unsharded_list.recency == message.voters.recency:
             is_fenced = self._is_fenced(source)
             self._outbox.answer(source, VoterListAck(*self._outbox.header(), message.voters, is_fenced))
+        elif voters.newer_than(message.voters):
+            self._stored_by.discard(source.node_id)  # Its directory may have been rolled back since its ack.
 
     def _is_fenced(self, primary: Peer) -> bool:
         return not primary.owned or self._records.has_voted_against(primary)

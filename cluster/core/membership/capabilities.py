@@ -151,6 +151,8 @@ class CapabilityExchange:
         if message.capabilities and message.valid_until < source.incarnation:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
+        if source.capabilities != message.capabilities:
+            self._outbox.save()  # nodes.conf says whether all members have ID_CHECK.
         source.capabilities = Capability(message.capabilities)
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(

@@ -65,8 +65,8 @@ class _Handshake:
 class MembershipListener:
     """The callbacks that tell other components that members have joined, changed or been removed."""
 
-    member_changed: Callable[[Peer], None]
-    """Called when a member has joined or has announced a higher incarnation."""
+    member_changed: Callable[[Peer, MemberFact], None]
+    """Called when a member has joined or has announced a higher incarnation, with its previous address."""
     merge_claim: Callable[[ClaimFact], bool]
     """Called with the role, config epoch and slots that a node sent in its CLUSTER MEET handshake. Applies
     them, and returns whether they were new.
@@ -419,8 +419,9 @@ class Membership:
             outbox.emit(ServingChanged())
         elif fact.incarnation <= peer.incarnation:
             return False
+        before = peer.member_fact()
         self._update(peer, fact, host)
-        self._listener.member_changed(peer)
+        self._listener.member_changed(peer, before)
         return True
 
     def merge_and_spread(self, fact: MemberFact) -> None:

@@ -65,7 +65,7 @@ A node that suspects a partition first probes only a sample. With 10% of the mem
 one sample in forty exceeds this fraction needlessly. With the majority unreachable, only one sample in
 thousands stays below it.
 """
-_NO_HEALTH = 0, DEFAULT_PRIORITY, False
+_NO_HEALTH = 0, DEFAULT_PRIORITY, False, "", 0
 """The defaults of the health fields, which are not encoded. Release 0.2 would reject them."""
 
 
@@ -186,15 +186,12 @@ class Prober:
             self._end_sample()
         if now_ms < self._next_ms:
             return
-        self._next_ms = now_ms + self._period_ms()
+        self._next_ms = now_ms + period_ms(self._settings.node_timeout_ms)
         for peer in self._next_members():
             if peer.node_id not in self._waiting:
                 self.probe(peer, indirect=True)
-                if peer.seems_down():
-                    self._listener.probed_suspect(peer)
-
-    def _period_ms(self) -> int:
-        return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._settings.node_timeout_ms // 2))
+            if peer.seems_down():  # The probes for a read lease keep a member waiting at all times.
+                self._listener.probed_suspect(peer)
 
     def _retry_ms(self, tries: int, *, indirect: bool) -> int:
         """Returns the delay before the next probe of a member that has not acked.
@@ -290,16 +287,16 @@ class Prober:
             *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
         )
 
-    def _own_health(self) -> tuple[int, int, bool]:
-        me = self._me
-        return me.health, me.priority, me.link_down
+    def _own_health(self) -> tuple[int, int, bool, str, int]:
+        me, saved = self._me, self._replication.saved_position
+        return me.health, me.priority, me.link_down, saved.id, saved.offset
 
     def announce_health(self, coordinator_id: str) -> None:
         """Probes the members that choose this shard's primary, if our health or priority is news to them."""
         members = self._members
         me = self._me
         is_default = not (me.health or me.link_down) and me.priority == DEFAULT_PRIORITY
-        news = None if is_default else (*self._own_health(), me.primary_id, coordinator_id)
+        news = None if is_default else (me.health, me.priority, me.link_down, me.primary_id, coordinator_id)
         if news != self._announced:
             self._announced = news
             primary_id = me.primary_id or me.node_id
@@ -325,6 +322,14 @@ class Prober:
         self._missed.clear()
         self._sample.clear()
         self._next_ms = min(self._next_ms, now_ms)
+
+    def start_over(self) -> None:
+        """Repeats the probes that this node could not send while it did not hold its id."""
+        for peer in list(filter(None, map(self._members.get, {**self._waiting, **self._members.failing}))):
+            self._waiting.pop(peer.node_id, None)
+            peer.ping_sent_ms = 0
+            self.probe(peer, indirect=True)
+        self._missed.clear()
 
     def _retry(self, node_id: str, wait: _PendingProbe) -> None:
         peer = self._members.get(node_id)
@@ -469,6 +474,10 @@ class Prober:
         peer = self._members.get(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
+
+
+def period_ms(node_timeout_ms: int) -> int:
+    return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, node_timeout_ms // 2))
 
 
 def accusation(peer: Peer) -> int:

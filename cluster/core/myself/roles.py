@@ -78,12 +78,12 @@ class Roles:
         record = self._votes.records.get(self._me.node_id)
         return record is not None and bool(record.members) and self._replication.data.state.is_complete
 
-    def promote(self, claims: int) -> None:
-        """Makes this replica the primary of its shard, and announces that it claims the slots in the bitmap
+    def promote(self, claims: int, shard_id: str) -> None:
+        """Makes this node the primary of a shard, and announces that it claims the slots in the bitmap
         `claims`. The caller updates the table of slot owners.
         """
         me = self._me
-        me.shard_id = self._members.shard_id(me)
+        me.shard_id = shard_id
         self._members.set_primary(me, None)
         me.is_loading = False
         self._replication.promoted()

@@ -24,6 +24,7 @@ class Router:
     _env: parts.Environment
     _members: parts.Members
     _slot_map: parts.SlotMap
+    _identity: parts.Identity
 
     def route(
         self,
@@ -83,6 +84,8 @@ class Router:
 
     def _when_down(self, writes: bool, pubsub: bool) -> str | None:
         settings = self._env.settings
+        if self._identity.used_at:
+            return f"CLUSTERDOWN {self._identity.refusal}"
         if pubsub:
             return None if settings.allow_pubsub_when_down else DOWN
         if not settings.allow_reads_when_down:

@@ -8,7 +8,8 @@ from collections.abc import Callable
 from starling.cluster.core.effects import Address, Effect, Persist, Send, Trace
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
-from starling.protocol.gossip.messages import Message, Update
+from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
+from starling.protocol.gossip.messages import Message, RumorAcks, Rumors, Update
 
 SLOT_SAVE_DELAY_MS = 500
 """The delay for saving only which other node owns a slot. A restarted node learns that again by gossip."""
@@ -19,6 +20,15 @@ A reshard changes the view thousands of times.
 """
 SAVE_MAX_MS = 30_000
 """A disk that has hung for longer does not extend timeouts any further."""
+CONTACTS_MAX = 32
+
+
+def needs_id(message: Message) -> bool:
+    """Returns False for the messages of the id check, which include the query for capabilities."""
+    match message:
+        case IdCheck() | IdStatus() | IdInUse() | Rumors(rumors=()) | RumorAcks(acks=()):
+            return False
+    return True
 
 
 class Outbox:
@@ -36,6 +46,10 @@ class Outbox:
         """The ids of the members that UDP does not reach (membership/tcp_fallback.py)."""
         self.came_by_link = False
         """Whether the current message arrived over TCP."""
+        self.is_muted = False
+        """Whether messages are dropped because this process does not hold its node id (identity.py)."""
+        self.contacts: dict[Address, None] = {}
+        """The addresses of the dropped messages, at which members may be found."""
         self.is_durable = True
         """After save_in_background(), this is False from a durable change until the server's ConfigSaved."""
         self.save_ms = 0
@@ -67,8 +81,21 @@ class Outbox:
             address, receiver = Address(to.host, to.port), ""
         if not address.host or not address.port:
             return
+        if self.is_muted and needs_id(message):
+            self.note_contact(address)
+            return
         self.messages_sent[message.kind] = self.messages_sent.get(message.kind, 0) + 1
         self.effects.append(Send(address, message, reliable, receiver))
+
+    def mute(self, *, is_muted: bool) -> None:
+        self.is_muted, self.contacts = is_muted, {}
+
+    def note_contact(self, address: Address) -> None:
+        self.contacts[Address(address.host, address.port)] = None
+
+    def take_contacts(self) -> list[Address]:
+        contacts, self.contacts = list(self.contacts), {}
+        return self._env.rng.sample(contacts, min(CONTACTS_MAX, len(contacts)))
 
     def send_claim(self, to: Peer, claimant: Peer) -> None:
         """Sends a member's role, config epoch and slots directly, instead of waiting for gossip."""

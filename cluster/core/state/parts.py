@@ -2,6 +2,7 @@
 
 from starling.cluster.core.state.environment import Environment as Environment
 from starling.cluster.core.state.epochs import Epochs as Epochs
+from starling.cluster.core.state.identity import Identity as Identity
 from starling.cluster.core.state.management import Management as Management
 from starling.cluster.core.state.members import Members as Members
 from starling.cluster.core.state.outbox import Outbox as Outbox

@@ -10,6 +10,7 @@ from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.protocol.data_state import DataEvent, DataState, DataStatus
+from starling.protocol.position import Position
 
 
 class Replication:
@@ -34,6 +35,8 @@ class Replication:
         self.data_source: tuple[str, int] | None = None
         """The id and config epoch of that primary, until the next working link or a promotion."""
         self.saved_data: SavedData | None = None
+        self.saved_position = Position()
+        """How far the files are known to reach, while `saved_data` calls them complete."""
         self.has_missed_writes = False
         """This replica could not sync while its primary wrote (failover/missed_writes.py)."""
         self._loaded_ms: int | None = None
@@ -82,6 +85,8 @@ class Replication:
         if status.link_up and self.data.state >= DataState.BEHIND and primary is not None:
             self.linked_to, self.data_source = primary.node_id, (primary.node_id, primary.config_epoch)
         self.primary_is_comparing = status.primary_is_comparing
+        is_complete = self.saved_data is not None and self.saved_data.is_complete
+        self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
         self.status_number += 1
         me.link_down = self._env.settings.unsharded and is_stale
 
@@ -141,6 +146,7 @@ class Replication:
     def doubt_data(self) -> None:
         """Keeps this node from being elected with its present data, also after a restart."""
         self.data.apply(DataEvent.DOUBT)
+        self.served_id = ""
         self.disown_files()
 
     def disown_files(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.epochs import Epochs
+from starling.cluster.core.state.identity import Identity
 from starling.cluster.core.state.management import Management
 from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.members import Members
@@ -25,6 +26,7 @@ class State:
         self.env = env
         self.outbox = outbox = Outbox(env, me, self._header)
         self.members = members = Members(env, outbox, me, base)
+        self.identity = Identity(outbox, members)
         self.voters = Voters(env, outbox, members)
         self.slot_map = SlotMap(env, outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)

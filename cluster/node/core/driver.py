@@ -17,8 +17,10 @@ from starling.cluster.core.effects import (
     Address,
     ClusterEvent,
     DataDiscarded,
+    DataDoubted,
     Deliver,
     Effect,
+    IdentityChanged,
     InSyncChanged,
     MigrationEnded,
     MigrationsChanged,
@@ -46,6 +48,8 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.core.state_files import FailureLog, StateFiles
 from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Timer, World
+from starling.protocol.data_state import DataState
+from starling.protocol.gossip.identity import IdStatus
 from starling.protocol.gossip.messages import (
     Ack,
     IndirectAck,
@@ -62,9 +66,9 @@ DEFERRED_MESSAGES_MAX = 16384
 many are queued, further UDP messages are dropped.
 """
 
-_MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
+_MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck, IdStatus)
 """The types of bus messages that are answered even while a slow command blocks the event loop: failure
-detection probes and their acks. All others, such as votes, wait until the command ends.
+detection probes, their acks, and checks of our id. All others, such as votes, wait until the command ends.
 """
 _EFFECTS_THAT_DELETE_FILES = (DataDiscarded, DeleteData, SetDataAside)
 """These block until nodes.conf says that the node has left its shard, or it could return there empty."""
@@ -88,6 +92,10 @@ class CoreHost(FailureLog, Protocol):
     def set_data_aside(self, old_id: str) -> None: ...
 
     def serving_changed(self) -> None: ...
+
+    def identity_changed(self) -> None: ...
+
+    def data_doubted(self, state: DataState) -> None: ...
 
     def pause_writes(self, until_ms: int) -> None: ...
 
@@ -138,6 +146,8 @@ class CoreDriver:
             SlotsChanged: self._slots_changed,
             DataDiscarded: lambda _: host.data_discarded(),
             ServingChanged: lambda _: host.serving_changed(),
+            IdentityChanged: lambda _: host.identity_changed(),
+            DataDoubted: lambda effect: host.data_doubted(effect.state),
             PauseWrites: lambda effect: host.pause_writes(effect.until_ms),
             InSyncChanged: lambda _: host.in_sync_changed(),
             MigrationsChanged: lambda _: host.migrations_changed(),

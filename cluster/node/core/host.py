@@ -5,12 +5,13 @@ passes in bus messages and the replication status, and applies the core's decisi
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Protocol
 
 from starling.cluster.core.data.autopilot_io import AutopilotEffect
 from starling.cluster.core.data.shared_io import SharedEffect
 from starling.cluster.core.effects import Address, ClusterEvent, Deliver
-from starling.cluster.core.server_reports import DataSetAside, ReplicationStatus
+from starling.cluster.core.server_reports import DataDescribed, DataSetAside, ReplicationStatus
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.autopilot.host import AutopilotHost
@@ -20,14 +21,17 @@ from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.migration.keys.stray_keys import StrayKeys
+from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.set_aside import DataArchiver
+from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.identity import IdStatus
 from starling.protocol.gossip.messages import LastWrite, Message, PauseRequest
 
 
@@ -59,6 +63,7 @@ class NodeCoreHost:
         engine: Engine,
         write_acks: WriteAcks,
         data_set: DataSet,
+        aof: AofWriter,
         archiver: DataArchiver,
         open_slots: OpenSlots | None,
         migrations: Migrations | None,
@@ -72,6 +77,7 @@ class NodeCoreHost:
         self._engine = engine
         self._write_acks = write_acks
         self._data_set = data_set
+        self._aof = aof
         self._archiver = archiver
         self._open_slots = open_slots
         self._migrations = migrations
@@ -100,8 +106,9 @@ class NodeCoreHost:
             # The offset at which the replica takes over must include the script's writes.
             self._engine.when_idle(lambda: self.receive(source, message))
             return
-        # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
-        if self.driver is not None and self._data_set.is_loaded:
+        # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet. But a copy
+        # of this node must not take its id meanwhile.
+        if self.driver is not None and (self._data_set.is_loaded or type(message) is IdStatus):
             self._server.clock.refresh()
             if type(message) is LastWrite:
                 self.driver.tick()  # The core compares it with the present offset and state of the link.
@@ -120,6 +127,7 @@ class NodeCoreHost:
         elif replication.data.state <= DataState.DAMAGED:
             offset = 0  # No other replica may wait for this one to be elected.
         ready = (each for each in replication.replicas if each.is_online or stuck.needs_no_sync(each))
+        fsynced = self._aof.synced_position()
         return ReplicationStatus(
             offset=offset,
             link_up=replication.link_up,
@@ -131,6 +139,7 @@ class NodeCoreHost:
             health=self._server.health,
             online_replicas=tuple(each.node_id for each in ready),
             sync_failed=bool(replication.link.error) and not replication.link.is_comparing,
+            fsynced=fsynced if fsynced.id else None,
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
@@ -144,6 +153,25 @@ class NodeCoreHost:
         self._control.replicate_from(primary)
         if primary is None:
             self._stray_keys.promoted()
+
+    def identity_changed(self) -> None:
+        self._engine.when_idle(self._control.replicas.identity_changed)
+
+    def data_doubted(self, state: DataState) -> None:
+        """Lets this primary compare its data with its replicas', as after a restart."""
+        core, replication = self._server.core, self._server.replication
+
+        def run() -> None:
+            if core is None or self.driver is None:
+                return
+            if replication.primary is None:
+                replication.pinned = replication.position()
+            data = replace(describe_data(self._server), state=state)
+            core.execute(self._world.now_ms(), DataDescribed(data))
+            self._control.replicas.drop_replicas()
+            self.driver.settle()
+
+        self._engine.when_idle(run)
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost."""

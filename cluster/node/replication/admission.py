@@ -49,8 +49,12 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     # A node whose users may be outdated admits the request only for the comparison.
     is_report_only = core.replication.is_comparing_data and not core.shared.is_current
     loaded = core.loaded_data
-    # A replica that has our current id got its data from us after the restart.
-    if loaded is not None and replica.node_id and psync_id != host.replication.id:
+    # A replica that has the id which we took at the restart got its data from us.
+    if (
+        loaded is not None
+        and replica.node_id
+        and (psync_id != host.replication.id or psync_id == loaded.position.id)
+    ):
         data = replica.data or _estimate(psync_id, psync_offset)
         may_be_newer = replica.data is not None or data.position.offset > loaded.position.offset
         if core.replication.is_comparing_data or (may_be_newer and host.is_unchanged_since_start()):

@@ -305,8 +305,8 @@ class PrimaryConnection:
         """Makes the data current once the gap is closed, and returns whether it is."""
         replication, core = self._replication, self._server.core
         # A change of primary waits for a running script or load, and the old link proves nothing meanwhile.
-        is_outdated = self.is_stopped or (core is not None and core.me.primary_id != replication.primary_id)
-        self._has_caught_up = replication.has_reached_primary and not is_outdated
+        is_wanted = core is None or (core.me.primary_id == replication.primary_id and core.identity.is_held)
+        self._has_caught_up = replication.has_reached_primary and is_wanted and not self.is_stopped
         if self._has_caught_up:
             replication.data.apply(DataEvent.CATCH_UP)
         return self._has_caught_up

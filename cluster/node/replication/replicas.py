@@ -106,6 +106,10 @@ class ReplicaLinks:
         """Opens a connection to the primary. `is_resumed` is True for an immediate reconnect after losing a
         connection that was in sync, and affects only the log message.
         """
+        core = self._host.server.core
+        if core is not None and not core.identity.is_held:
+            self._disconnect_primary()  # The primary would take our acks for those of the other process.
+            return
         self._primary_connection = PrimaryConnection(
             self._host,
             primary,
@@ -114,6 +118,12 @@ class ReplicaLinks:
             connect_again=lambda is_resumed: self.connect(primary, is_resumed=is_resumed),
             drop_replicas=self.drop_replicas,
         )
+
+    def identity_changed(self) -> None:
+        if self._primary_connection is not None:
+            self._reconnect()
+        elif self._replication.primary is not None:
+            self.connect(self._replication.primary)
 
     def after_load(self, change_role: Callable[[], None]) -> None:
         """Calls `change_role` once that cancels no load of data which this node may need."""

@@ -33,6 +33,8 @@ def make_core(
     """Returns a node that owns `slots` in the config epoch `epoch`, and knows the members 1 to `members`."""
     chosen = Settings(**{"node_timeout_ms": 1000} | settings)
     core = Core(chosen, random.Random(seed), now_ms, host=ME.host, port=7001, bus_port=17001, saved=saved)
+    if saved is not None:
+        skip_id_check(core)  # No member is there to answer.
     if epoch:
         core.execute(now_ms, SetConfigEpoch(epoch))
     if slots:
@@ -40,6 +42,11 @@ def make_core(
     for number in range(1, members + 1):
         add_member(core, number)
     return core
+
+
+def skip_id_check(core: Core) -> None:
+    core._components.id_check._join()
+    core._settle()
 
 
 def beside_two_primaries() -> Core:

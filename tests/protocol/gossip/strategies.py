@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import strategies as st
 
 from starling.protocol.gossip import autopilot_messages as autopilot
-from starling.protocol.gossip import autopilot_state, slotset, voter_messages
+from starling.protocol.gossip import autopilot_state, identity, slotset, voter_messages
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared
 from starling.protocol.gossip.usage import Metric, Move, Usage
@@ -110,6 +110,14 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.AddressHint, ids, versions, ids, hosts),
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions),
     st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids, u64, versions),
+    st.builds(bus.Probe, ids, versions, u32, u64, u64, versions, saved_id=ids, saved_offset=u64),
+    st.builds(identity.IdCheck, ids, versions, u64, hosts, st.integers(0, 65535)),
+    st.builds(identity.IdInUse, ids, versions, u64),
+    st.builds(
+        identity.IdStatus,
+        *(ids, versions, u64, ids, st.sampled_from(identity.Finding)),
+        *(st.none() | each for each in (members, claims, sync_records, voter_lists)),
+    ),
     st.builds(bus.ProbeRequest, ids, versions, ids),
     st.builds(bus.IndirectAck, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),

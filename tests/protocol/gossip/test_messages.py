@@ -86,6 +86,9 @@ KIND_NAMES = {
     101: "last-write",
     110: "disk-check",
     111: "disk-checked",
+    120: "id-check",
+    121: "id-status",
+    122: "id-in-use",
 }
 
 

@@ -17,7 +17,7 @@ from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent, skip_id_check
 
 pytestmark = pytest.mark.slow
 
@@ -29,6 +29,7 @@ def restart_as_41037ec(cluster, name):
     like any other gossip message.
     """
     core = cluster.restart(name).core
+    skip_id_check(core)
     for peer in core.members.others:
         core._components.capabilities.forget(peer.node_id)
     core._components.capabilities = Mock(receive_query=core._components.gossip.receive_rumors)

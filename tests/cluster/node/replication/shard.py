@@ -25,8 +25,8 @@ class Shard(Cluster):
         self.written = []
         self.settle()
 
-    def options(self, *host):
-        options = super().options(*host)
+    def options(self, **settings):
+        options = super().options(**settings)
         for name, value in self.changed.items():
             options.set(name, value.split())
         return options

@@ -107,7 +107,8 @@ def test_a_source_takes_the_slots_back_in_a_new_epoch_if_the_target_has_lost_its
     cluster.run_admin("n1", HoldSlots(ID, 5000))
     cluster.run_admin("n2", ImportComplete(ID))
     make_durable(cluster, "n2")
-    cluster.restart("n2")
+    target = cluster.restart("n2").core
+    cluster.run_until(lambda: target.identity.is_held, 1000)
     make_durable(cluster, "n1")
     source = cluster.core("n1")
     assert phases(cluster) == [None, None]

@@ -1,0 +1,228 @@
+"""Keeps this process out of the cluster while another one has its node id.
+
+The id belongs to the process that answers at the member's address. A node cannot tell by itself whether that
+is its own address, as on a cloned machine. So after a start from nodes.conf it sends only IdCheck, and each
+member (witness.py) replies both to it and to the address that it knows:
+
+- If that second reply arrives here, this is an ordinary restart, and the node joins.
+- If another process gets it, that one objects, and this one stays out for as long as it does.
+- If nobody objects for one probe period, the member has moved or is gone, and the node joins.
+
+A partition or a hang can still let a second process join. The members then notify the first, which stays out
+in turn. Either way, a process that has been out treats its data as old (old_copy.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from starling.cluster.core.effects import Address
+from starling.cluster.core.identity.old_copy import OldCopy
+from starling.cluster.core.identity.witness import is_elsewhere
+from starling.cluster.core.membership.probe import period_ms
+from starling.cluster.core.myself.announce import INCARNATIONS_AHEAD, Announcer
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import parts
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
+from starling.protocol.gossip.messages import COUNTER_MAX, MemberFact, is_credible
+
+ROUND_MS = 250
+RECHECK_MS = 2000
+"""While another process objects, this one asks a single member at this interval."""
+RESTART_MS = 5000
+"""A process that has objected must be silent for the node timeout and this long, so that it can restart."""
+GATHER_MS = 100
+"""After an ordinary restart, how long to wait for further members, which may know that our files are old."""
+WITNESSES = 3
+ANSWERS_MAX = 64
+
+
+@dataclass(eq=False, repr=False)
+class IdentityCheck:
+    """`start_over` takes a new node id. `joined` is called with whether this node's files are old."""
+
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _epochs: parts.Epochs
+    _management: parts.Management
+    _identity: parts.Identity
+    _announcer: Announcer
+    _old_copy: OldCopy
+    _start_over: Callable[[], None]
+    _joined: Callable[[bool], None]
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._run = self._rival_run = self._rounds = self._known_incarnation = 0
+        self._round_ms = self._env.now_ms
+        self._wait_ms = self._objection_ms
+        """How much longer nobody must object. Only rounds with an answer count, as we may be cut off."""
+        self._is_answered = False
+        self._join_ms: int | None = None
+        self._reporter: Peer | None = None
+        """The member that has passed on an objection in this round."""
+        self._awaited: set[str] = set()
+        self._answers: dict[str, IdStatus] = {}
+
+    @property
+    def _objection_ms(self) -> int:
+        """How long the process at the member's address gets to object."""
+        return period_ms(self._env.settings.node_timeout_ms)
+
+    @property
+    def pauses_timers(self) -> bool:
+        """Whether the outcome is near, so that this node need not begin to suspect the members. If none of
+        them answers, the other timers must run, because they find members that have moved.
+        """
+        if self._identity.is_held or self._identity.used_at or not self._members.others:
+            return False
+        return self._rounds <= 1 or (bool(self._answers) and self._rounds * ROUND_MS <= self._objection_ms)
+
+    def deadline_ms(self) -> int | None:
+        if self._identity.is_held or not (self._members.others or self._outbox.contacts or self._is_answered):
+            return None
+        return min(self._round_ms, self._join_ms or self._round_ms)
+
+    def tick(self) -> None:
+        due_ms = self.deadline_ms()
+        if due_ms is None or self._env.now_ms < due_ms:
+            return
+        self._wait_ms -= ROUND_MS * self._is_answered
+        if self._join_ms is not None or self._wait_ms <= 0:
+            self._join()
+        else:
+            self._ask_round()
+
+    def _ask_round(self) -> None:
+        members, rng = self._members, self._env.rng
+        self._run = self._run or rng.randrange(1, 1 << 63)
+        self._rounds, self._round_ms = self._rounds + 1, self._env.now_ms + ROUND_MS
+        contacts, reporter, self._reporter = self._outbox.take_contacts(), self._reporter, None
+        if reporter is not None:
+            self._ask(Address(reporter.host, reporter.bus_port))
+            return
+        primary_id = self._me.primary_id or self._me.node_id
+        ids = {primary_id, *members.replica_index.of(primary_id)}
+        for group in (self._voters.ids, members.ids):
+            ids.update(rng.sample(group, min(WITNESSES, len(group))))
+        peers = list(filter(None, map(members.get, sorted(ids))))
+        self._awaited = {peer.node_id for peer in peers}
+        # Earlier releases do not answer a node that has moved, so their silence must count as consent.
+        self._is_answered = not self._identity.members_have_check()
+        if self._is_answered and self._rounds == 1 and peers:
+            return  # Release 0.2 would log the check as a bad frame, so see first who supports it.
+        addresses = (Address(peer.host, peer.bus_port) for peer in peers)
+        for address in dict.fromkeys((*addresses, *contacts)):
+            self._ask(address)
+
+    def _ask(self, address: Address) -> None:
+        check = IdCheck(*self._outbox.header(), self._run, self._me.host, self._me.bus_port)
+        self._outbox.send(address, check, reliable=True)
+        # The keys for datagrams belong to a node id, so two processes would keep replacing each other's.
+        if not self._identity.used_at:
+            self._outbox.send(address, check)
+
+    def capabilities_answered(self, peer: Peer) -> None:
+        """Every release sends that answer to the member's address, so this process must be there."""
+        if peer.lacks(Capability.ID_CHECK):
+            self._note_answer(peer.node_id, is_ours=True)
+        elif self._is_answered and peer.node_id in self._awaited:
+            self._ask(Address(peer.host, peer.bus_port))
+
+    def receive_status(self, source: Address, status: IdStatus) -> None:
+        facts = [each for each in (status.member, status.claim) if each is not None]
+        if status.node_id != self._me.node_id or not all(
+            is_credible(it, self._epochs.current) for it in facts
+        ):
+            return
+        if status.finding is Finding.MOVED:
+            if status.member is not None and self._members.get(status.sender) is not None:
+                self.yield_to(status.member)
+        elif status.run != self._run:
+            if status.finding is Finding.AT_ADDRESS and not self._identity.used_at:
+                self._object(source, status)
+        elif not self._identity.is_held:
+            self._receive_answer(status)
+
+    def _object(self, source: Address, status: IdStatus) -> None:
+        if status.run != self._rival_run:
+            self._rival_run = status.run
+            self._outbox.trace(
+                "notice", "Another process has started with this node's id, and must stay out."
+            )
+        peer = self._members.get(status.sender)
+        known = Address(peer.host, peer.bus_port, source.by_link) if peer else source
+        for to in dict.fromkeys((source, known)):
+            self._outbox.send(to, IdInUse(*self._outbox.header(), status.run), reliable=source.by_link)
+
+    def _receive_answer(self, status: IdStatus) -> None:
+        self._answers.pop(status.sender, None)
+        self._answers[status.sender] = status
+        if len(self._answers) > ANSWERS_MAX:
+            del self._answers[next(iter(self._answers))]
+        self._is_answered = True
+        if status.member is None:
+            self._note_answer(status.sender, is_ours=not self._members.others)
+            return
+        self._known_incarnation = max(self._known_incarnation, status.member.incarnation)
+        if self._management.is_blank and (
+            status.finding is Finding.IN_USE or self._old_copy.is_shown_by(status)
+        ):
+            # It was copied before it joined, as in a machine image, and has nothing to keep.
+            self._start_over()
+        elif status.finding is Finding.IN_USE:
+            self._stay_out(status.member, self._env.settings.node_timeout_ms + RESTART_MS)
+            self._reporter, self._round_ms = self._members.get(status.sender), self._env.now_ms + RECHECK_MS
+        else:
+            self._note_answer(status.sender, is_ours=status.finding is Finding.AT_ADDRESS)
+
+    def _note_answer(self, node_id: str, *, is_ours: bool) -> None:
+        self._awaited.discard(node_id)
+        if is_ours and not self._identity.used_at:
+            self._join_ms = self._join_ms or self._env.now_ms + GATHER_MS
+        if self._join_ms is not None and not self._awaited:
+            self._join()
+
+    def yield_to(self, fact: MemberFact) -> bool:
+        """Leaves the cluster if another process has announced `fact` about our id, and returns whether so."""
+        is_rival = fact.incarnation >= self._me.incarnation and is_elsewhere(fact, self._me)
+        if is_rival and self._identity.is_held:
+            self._known_incarnation, self._round_ms = fact.incarnation, self._env.now_ms
+            self._stay_out(fact, self._objection_ms)
+        return is_rival
+
+    def _stay_out(self, holder: MemberFact, wait_ms: int) -> None:
+        self._wait_ms, self._join_ms, self._is_answered = wait_ms, None, False
+        address = f"{holder.host}:{holder.port or holder.tls_port}"
+        if address != self._identity.used_at:
+            self._outbox.trace(
+                "warning",
+                f"Another process has this node's id {self._me.node_id} at {address}, so one of the two runs "
+                "on a copy of the other's directory. Staying out of the cluster until that process is gone. "
+                "To add a node, start it in an empty directory.",
+            )
+            self._identity.set_used_at(address)
+            self._old_copy.doubt_data()
+
+    def _join(self) -> None:
+        answers = list(self._answers.values())
+        is_old = bool(self._identity.used_at) or any(map(self._old_copy.is_shown_by, answers))
+        if is_old:
+            # Go beyond the numbers that the other process has reserved, and avoid a tie with a third.
+            above = self._known_incarnation + INCARNATIONS_AHEAD + self._env.rng.randrange(INCARNATIONS_AHEAD)
+            self._announcer.raise_incarnation(min(above, COUNTER_MAX - INCARNATIONS_AHEAD))
+            if self._members.others:
+                self._old_copy.catch_up(answers)
+        self.end()
+        self._joined(is_old)
+
+    def end(self) -> None:
+        """Also called when this node takes a new id, which needs no check."""
+        self._answers.clear()
+        self._join_ms, self._known_incarnation = None, 0
+        if not self._identity.is_held:
+            self._identity.set_used_at("")

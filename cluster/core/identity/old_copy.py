@@ -1,0 +1,117 @@
+"""Recognizes that this node runs on an old copy of its directory, and takes back what that copy lacks.
+
+The files cannot show their age, because nodes.conf is rolled back with them. But the members remember what a
+later process with this id has announced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from starling.cluster.core.effects import DataDoubted
+from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.sync_records import SyncRecords, recency
+from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.slots.ownership import Slots
+from starling.cluster.core.state import parts
+from starling.protocol.data_state import DataState
+from starling.protocol.gossip.identity import IdStatus
+from starling.protocol.gossip.messages import ClaimFact, SyncRecord
+from starling.protocol.gossip.slotset import without
+from starling.protocol.position import DataReport, Position
+
+
+@dataclass(eq=False, repr=False)
+class OldCopy:
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _replication: parts.Replication
+    _roles: Roles
+    _slots: Slots
+    _records: SyncRecords
+    _in_sync: InSyncSets
+    _voter_changes: VoterChanges
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._last_incarnation = self._me.incarnation
+        """No process has gone beyond this, unless our nodes.conf is old."""
+        self._proven: Position | None = None
+        self._was_replica = self._me.is_replica
+        self._has_taken_over = False
+
+    def took_over(self) -> None:
+        """An operator may choose this copy before the members have answered."""
+        self._has_taken_over = True
+
+    def data_loaded(self, loaded: DataReport) -> None:
+        self._proven = loaded.position if loaded.state is DataState.PROVEN else None
+
+    def is_shown_by(self, status: IdStatus) -> bool:
+        """Returns whether a member knows of something that this node had saved before it announced it."""
+        member, claim, record, proven = status.member, status.claim, status.record, self._proven
+        if member is None or claim is None:
+            return False
+        if member.incarnation > self._last_incarnation or (
+            claim.slots and claim.config_epoch > self._epochs.current
+        ):
+            return True
+        if record is not None and record.primary_id == member.node_id and self._is_news(record):
+            return record.config_epoch >= self._me.config_epoch
+        # Under an earlier replication id, a failover may have discarded the last writes.
+        return bool(
+            proven and status.saved_offset > proven.offset and status.saved_id not in dict(proven.ancestors)
+        )
+
+    def _is_news(self, record: SyncRecord) -> bool:
+        known = self._records.about(self._me)
+        return not self._me.is_replica and (known is None or recency(record) > recency(known))
+
+    def doubt_data(self) -> None:
+        """Keeps a replica from being elected, and makes a primary compare its data before it serves."""
+        self._has_taken_over = False
+        self._replication.doubt_data()
+        self._roles.abandon_failover()
+        if not self._me.is_replica:
+            self._in_sync.abandon()
+            self._replication.begin_comparing(self._replication.data.state)
+            self._outbox.emit(DataDoubted(self._replication.data.state))
+
+    def catch_up(self, answers: Collection[IdStatus]) -> None:
+        self._outbox.trace(
+            "warning", "The members know a later state of this node: its files are an old copy."
+        )
+        self._epochs.see(max((each.epoch for each in answers), default=0))
+        self._epochs.record_vote(self._epochs.current)  # The forgotten votes must not be cast again.
+        self._epochs.voters_changed()
+        if claims := [each.claim for each in answers if each.claim is not None]:
+            self._resume(max(claims, key=lambda each: (each.version, each.config_epoch)))
+        for each in answers:
+            self._voter_changes.adopt(each.voters)
+            # The voters refuse a record whose version is lower than that of the last one.
+            if each.record and each.record.primary_id in self._members.peers and self._is_news(each.record):
+                self._records.store(each.record)
+        if not self._has_taken_over:
+            self.doubt_data()
+            return
+        self._in_sync.abandon()
+        if self._was_replica:  # Its takeover has used an epoch that the cluster may have passed.
+            self._epochs.set_config_epoch(self._epochs.start())
+
+    def _resume(self, claim: ClaimFact) -> None:
+        """Keeps the slots that the members know as ours. Our old claim would leave them without an owner,
+        and no replica could take them over. Slots that we have lost need nothing, as their epochs decide.
+        """
+        me, slots = self._me, claim.slots
+        epoch = (self._members.my_primary() or me).config_epoch
+        if claim.config_epoch == epoch:
+            slots = without(slots, self._slot_map.uncovered)  # An operator may be undoing ADDSLOTS.
+        if slots and claim.config_epoch >= epoch:
+            changed = me.claims | slots
+            self._epochs.set_config_epoch(claim.config_epoch)
+            self._roles.promote(slots, claim.shard_id)
+            self._slots.take_over(changed)
