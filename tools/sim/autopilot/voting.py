@@ -6,7 +6,7 @@ from itertools import combinations
 
 from starling.protocol.gossip.messages import VoterList
 from starling.tools.sim.autopilot.state import ManagedState
-from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.machines import COPY, Machine
 
 
 class Voting:
@@ -48,7 +48,7 @@ class Voting:
         acknowledged = primary.node.write_acks.acknowledged
         if epoch > self._acknowledging_epoch and acknowledged >= 0:
             self._acknowledging_epoch = epoch
-            for other in state.machines():
+            for other in (*state.machines(), *state.machines(COPY)):
                 if other is not primary and other.world.alive and other.core.me.owned:
                     reign = other.world, other.core.me.config_epoch
                     self._last_offsets.setdefault(reign, other.node.replication.offset)

@@ -94,9 +94,21 @@ class HistoryClient(RecordingClient):
 
     def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
         """Sends random reads and writes to the test keys until the simulation stops injecting faults."""
+        self.work_until(lambda: self._state.is_over, process, pause_s_max)
+
+    def work_until(
+        self,
+        is_over: Callable[[], bool],
+        process: SimProcess,
+        pause_s_max: float,
+        host: SimHost | None = None,
+    ) -> None:
+        """With `host`, each command goes to that node first."""
         rng = self._random
-        while not self._state.is_over:
-            keys = keys_of(rng.choice(self._state.slots))
+        while not is_over():
+            keys = keys_of(slot := rng.choice(self._state.slots))
+            if host is not None:
+                self._owners[slot] = host.host, PORT
             if rng.random() < 0.08:
                 # Only multi-key commands can get TRYAGAIN, so send some.
                 self._run(process, rng.choice((READ, WRITE)), keys[:2])

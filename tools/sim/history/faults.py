@@ -39,7 +39,7 @@ class Faults:
     def __init__(self, state: RunState) -> None:
         self.targets: Sequence[str] = ()
         self.supervisor = supervisor = Supervisor(state)
-        self._network = network = NetworkFaults(state)
+        self.network = network = NetworkFaults(state)
         self._overlap = Overlap(state, supervisor, network)
         self._state = state
         self._random = state.random("faults")
@@ -78,7 +78,7 @@ class Faults:
             self._overlap.start()
         state.repeat(partial(rng.uniform, 50, 700), self._save)
         if "bad-network" in state.kinds and rng.random() < 0.3:
-            self._network.degrade()
+            self.network.degrade()
         for _ in range(2 * bool(state.machines(OTHER))):
             state.later(rng.uniform(0, duration_ms), self._swap_with_other_cluster)
         if state.has("wiped-seeds", 0.1):
@@ -92,7 +92,7 @@ class Faults:
         supervisor.down = dict.fromkeys(supervisor.down, math.inf)
         state.cluster.simulation.run_for(max(0, self._overlap.ends_ms - state.now_ms))
         self._return_borrowed()
-        self._network.stop()
+        self.network.stop()
         for machine in state.machines():
             supervisor.repair(machine, machine.world)
             machine.world.resume()
@@ -145,7 +145,7 @@ class Faults:
 
     def _stall(self, source: Machine, target: Machine) -> None:
         if may_disturb(self._state):
-            self._network.cut([source], self._random.choice((1000, 2500)), [target])
+            self.network.cut([source], self._random.choice((1000, 2500)), [target])
             # The autopilot cancels the migration if a shard loses its replica.
             self._state.later(self._random.uniform(0, 300), self.inject)
 
@@ -212,7 +212,7 @@ class Faults:
 
     def _change_address(self, machine: Machine, downtime_ms: int) -> None:
         if self.restart(machine, downtime_ms):
-            self._network.move(machine)
+            self.network.move(machine)
 
     def _swap_with_other_cluster(self) -> None:
         """Restarts a node of each cluster at the other's address."""
@@ -226,7 +226,7 @@ class Faults:
         for machine, address in zip(pair, (pair[1].host, pair[0].host), strict=True):
             self.supervisor.kill(machine, rng.choice((20, 200, 1500)))
             # Only the cluster name keeps a blank node from joining the cluster that its seed name leads to.
-            self._network.move(machine, address, may_be_stale=bool(pair[1].settings["cluster_name"]))
+            self.network.move(machine, address, may_be_stale=bool(pair[1].settings["cluster_name"]))
 
     # Lost disks and machines
 
@@ -234,7 +234,7 @@ class Faults:
         if may_lose(self._state, [machine]):
             self.supervisor.wipe(machine, downtime_ms)
             if self._random.random() < 0.3 and "new-address" in self._state.kinds:
-                self._network.move(machine)
+                self.network.move(machine)
 
     def _lose_for_good(self, machines: Collection[Machine]) -> None:
         state = self._state
@@ -257,7 +257,7 @@ class Faults:
             for each in machines:
                 self.restart(each, duration_ms + self._random.uniform(0, 300))
         else:
-            self._network.cut(machines, duration_ms)
+            self.network.cut(machines, duration_ms)
         state.hits["zone loss"] += len(state.log) > logged
 
     def _wipe_seeds(self, side: list[Machine]) -> None:
@@ -276,7 +276,7 @@ class Faults:
             state.later(POLL_MS, partial(self._wipe_seeds, side))
             return
         state.hits["wiped seeds"] += 1
-        self._network.cut(side, _LONELY_MS)
+        self.network.cut(side, _LONELY_MS)
         self.supervisor.restart(side)
         while side[0].is_self_managing and len(side) < state.setup.shape.size:
             side.append(state.add_machine(100 + len(side)))

@@ -108,6 +108,12 @@ NOT_PROMISED = {
 For example, one of three primaries loses its disk and a second one fails at the same time. Only one primary
 is left to vote, so no replica can win an election.
 """
+DIRECTORIES = {
+    "running-copy": "a fresh or old copy of a directory runs beside its original, and either may restart",
+    "rollback": "a node is lost, and a copy of its directory starts at the same or a new address",
+    "damaged-aof": "one node, a shard or all are killed, one AOF is damaged, and they start in any order",
+}
+"""Faults that follow the others (directories.py). They too are injected only when named in --only."""
 
 KEY_BY_KEY = frozenset(("cli-reshard", "reshard", "fix"))
 """The operations that open slots. Without them, a run must end in order without `starling fix`."""
@@ -117,6 +123,7 @@ GROUPS = {
     "faults": tuple(FAULTS),
     "aimed": tuple(AIMED),
     "outages": tuple(OUTAGES),
+    "directories": tuple(DIRECTORIES),
     "firewall": ("reject", "one-way-reject"),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
@@ -125,7 +132,7 @@ AUTOPILOT_GROUPS = GROUPS | {
     "partition": ("partition", "partition-admin"),
 }
 """In `starling sim autopilot`, these two names include their variants."""
-NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
+NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED, *DIRECTORIES)
 DEFAULT = frozenset(GROUPS["all"])
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 
@@ -16,6 +16,8 @@ from starling.tools.sim.nodes.world import SimWorld
 
 MAIN, OTHER = "main", "other"
 """The groups of machines: the cluster under test, and a second one that shares its network."""
+COPY = "copy"
+"""The group of a second process with a member's id."""
 CLIENT_HOST, ADMIN_HOST = "10.9.9.9", "10.9.9.8"
 READER_HOST = "10.9.9.7"
 """A client machine that reaches both sides of every partition."""
@@ -30,7 +32,16 @@ class Machine(SimHost):
     load the data.
     """
 
-    def __init__(self, fleet: Fleet, group: str, ordinal: int, settings: dict[str, str]) -> None:
+    def __init__(
+        self,
+        fleet: Fleet,
+        group: str,
+        ordinal: int,
+        settings: dict[str, str],
+        *,
+        files: Mapping[str, bytes] | None = None,
+        address: str = "",
+    ) -> None:
         self.group = group
         self.ordinal = ordinal
         self.name = f"n{ordinal}.{group}"
@@ -38,9 +49,9 @@ class Machine(SimHost):
         self.is_retired = False
         self.load_ms = 0
         self._fleet = fleet
-        address = fleet.new_address()
+        address = address or fleet.new_address()
         fleet.records[self.name] = address
-        super().__init__(fleet, address, settings)
+        super().__init__(fleet, address, settings, files)
 
     def _new_world(self) -> SimWorld:
         # Machines exchange addresses, so only a count by address gives each process its own node id.
@@ -216,7 +227,7 @@ class Partitions:
         """Updates the network. Call it after a machine was added or has changed its address."""
         network, machines = self._fleet.network, self._fleet.machines
         network.heal()
-        foreign = [each.host for each in machines if each.group != MAIN]
+        foreign = [each.host for each in machines if each.group == OTHER]
         network.cut(foreign, [CLIENT_HOST, READER_HOST, ADMIN_HOST])
         for cut in self.cuts:
             rest = cut.other or [each for each in machines if each not in cut.side]

@@ -12,6 +12,7 @@ from typing import Generic, TypeVar
 
 from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.clients import HistoryClient, keys_of
+from starling.tools.sim.history.directories import DirectoryFaults
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.kinds import draw_outage, is_drawn
@@ -61,6 +62,8 @@ def new_state(
     any_crash = fsync == "always" and not may_damage
     if is_drawn(seed, kinds, "blackout", 0.2) or (outage == "majority-returns" and acks):
         fsync, any_crash = "always", True
+    if "damaged-aof" in kinds and not fsync:
+        fsync, any_crash = "always", True
     if fsync or outage == "majority-returns":
         settings |= {"appendonly": "yes", "appendfsync": fsync or "everysec"}
     if outage or rng.random() < 0.5:
@@ -92,6 +95,8 @@ class Run(ABC, Generic[_State]):
             if state.has("other-cluster", 0.1):
                 state.add_other_cluster(self._random.choice(("", "other")))
             self._form()
+            directories = DirectoryFaults(state, self._faults, self._settle)
+            directories.start()
             self._disturb()
             state.is_over = True
             state.note("CHECK", "faults end")
@@ -102,8 +107,8 @@ class Run(ABC, Generic[_State]):
             if state.outage not in ("", "founder-loss") and not state.failures:
                 self._settle()
                 Outage(state).run()
-                self._recover_from_outage()
-                self._check_data()
+                self._check_recovery()
+            directories.run(self._check_recovery)
         return self._evaluate()
 
     @abstractmethod
@@ -120,6 +125,10 @@ class Run(ABC, Generic[_State]):
 
     def _recover_from_outage(self) -> None:
         self._recover()
+
+    def _check_recovery(self) -> None:
+        self._recover_from_outage()
+        self._check_data()
 
     def _start_clients(self, count: int, pause_s_max: float) -> None:
         for number in range(count):

@@ -144,7 +144,8 @@ class _RunByHand(Run[RunState]):
         writes.
         """
         state = self._state
-        if self._admin.is_idle and not state.victims and len(state.cluster.hosts) < 2 * HOSTS_MAX:
+        may_repair = self._admin.is_idle and not (state.victims or state.is_protected)
+        if may_repair and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():
                 if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
                     self._admin.spawn("add-replica", partial(self._add_replica, host.node_id))

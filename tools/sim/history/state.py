@@ -13,7 +13,7 @@ from random import Random
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import is_aimed, is_drawn
-from starling.tools.sim.history.machines import MAIN, OTHER, Fleet, Machine, Partitions
+from starling.tools.sim.history.machines import COPY, MAIN, OTHER, Fleet, Machine, Partitions
 from starling.tools.sim.linearizability import Operation
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 
@@ -61,7 +61,7 @@ class RunState:
     is_over: bool = False
     """Whether the fault phase has ended. From then on, no new fault or random admin operation starts."""
     is_protected: bool = False
-    """Whether faults are suspended, as during a rolling restart."""
+    """Whether random faults and the operator's repairs are suspended, as during a rolling restart."""
     leaving: set[Machine] = field(default_factory=set)
     """The nodes that del-node has started to remove. Their data can disappear at any moment."""
     failing: set[Machine] = field(default_factory=set)
@@ -217,7 +217,7 @@ class RunState:
         return [each for each in self.cluster.hosts if each.ordinal in self.setup.seeds]
 
     def by_id(self, node_id: str | None) -> Machine | None:
-        return next((each for each in self.cluster.machines if each.node_id == node_id), None)
+        return next((it for it in self.cluster.machines if it.node_id == node_id and it.group != COPY), None)
 
     def members(self) -> list[Machine]:
         """Returns the machines whose node is alive, knows other nodes, and is not being removed."""

@@ -29,11 +29,11 @@ class Supervisor:
         """The processes that have yet to be repaired."""
         self._watch()
 
-    def kill(self, machine: Machine, downtime_ms: float = math.inf) -> None:
+    def kill(self, machine: Machine, downtime_ms: float = math.inf, *, may_cut_power: bool = True) -> None:
         """Kills a node, which by default stays down until the faults have ended."""
         self._state.note("FAULT", "kill -9", [machine])
         machine.crash()
-        if "power-cut" in self._state.kinds and self._random.random() < 0.3:
+        if may_cut_power and "power-cut" in self._state.kinds and self._random.random() < 0.3:
             self._state.note("FAULT", f"power cut at {machine.host}")
             machine.disk.cut_power(self._random)
         self._restart_after(machine, downtime_ms)

@@ -16,7 +16,9 @@ def test_an_old_primary_may_acknowledge_only_what_it_executed_before_its_success
         SimpleNamespace(core=host.node.core, node=host.node, world=host.world, node_id=index, name=host.host)
         for index, host in enumerate((cluster.primary, *cluster.replicas))
     ]
-    voting = Voting(SimpleNamespace(machines=lambda: machines, violated=lambda *args: found.append(args[0])))
+    voting = Voting(
+        SimpleNamespace(machines=lambda *_: machines, violated=lambda *args: found.append(args[0]))
+    )
     cluster.isolate(cluster.primary)
     cluster.until(lambda: cluster.owner() is not cluster.primary, 6000)
     cluster.until(lambda: cluster.owner().node.write_acks.acknowledged >= 0, 6000)
