@@ -31,12 +31,14 @@ class AofFindings:
 
     The first `good_bytes` of `size_bytes` can be loaded, and `error` describes the problem after them.
     `cut_at` is the offset at which --truncate-to-timestamp cuts the file, if it has later records.
+    `has_earlier` says whether data or a timestamp precedes it. Other annotations say nothing about the time.
     """
 
     size_bytes: int
     good_bytes: int
     error: str = ""
     cut_at: int | None = None
+    has_earlier: bool = False
 
 
 @dataclass
@@ -53,6 +55,8 @@ class Checker:
     fix: bool = False
     until_s: int | None = None
     _in_multi: bool = field(default=False, init=False)
+    _reached_s: int = field(default=0, init=False)
+    """The time of the last snapshot or timestamp in the part that is kept."""
 
     def check(self, path: Path) -> None:
         """Checks an AOF file, a manifest or a manifest's directory. Raises CheckFailed or OSError."""
@@ -88,10 +92,12 @@ class Checker:
             self._check_file(folder / file.name, what, is_last=file is manifest.files[-1])
 
     def _check_file(self, path: Path, what: str, *, is_last: bool) -> None:
-        if not path.stat().st_size:
+        found = self._examine(path)
+        if is_last and self._begins_too_late(found):
+            raise CheckFailed(f"AOF {path.name} has nothing before timestamp {self.until_s}, aborting...")
+        if not found.size_bytes:
             self.report(f"{what} {path.name} is empty")
             return
-        found = self._examine(path)
         if found.cut_at is not None:
             self._cut_to_time(path, found.cut_at, is_last=is_last)
             return
@@ -126,6 +132,12 @@ class Checker:
         _truncate(path, good)
         self.report(f"Successfully truncated AOF {path.name}")
 
+    def _begins_too_late(self, found: AofFindings) -> bool:
+        """Whether the base file may hold writes from after `until_s`, which no truncation would undo."""
+        if self.until_s is None:
+            return False
+        return self._reached_s > self.until_s or (found.cut_at is not None and not found.has_earlier)
+
     def _cut_to_time(self, path: Path, at: int, *, is_last: bool) -> None:
         if not is_last:
             raise CheckFailed(
@@ -133,8 +145,6 @@ class Checker:
                 "file. If you insist, please delete all files after this file according to the manifest file "
                 "and delete the corresponding records in manifest file manually. Then re-run check-aof."
             )
-        if not at:
-            raise CheckFailed(f"AOF {path.name} has nothing before timestamp {self.until_s}, aborting...")
         _truncate(path, at)
         self.report(f"Successfully truncated AOF {path.name} to timestamp {self.until_s}")
 
@@ -150,11 +160,11 @@ class Checker:
                 if rdb.error is not None:
                     raise CheckFailed(f"RDB preamble of AOF file {path.name} is not sane, aborting.")
                 self.report("RDB preamble is OK, proceeding with AOF tail...")
-                position = rdb.end
+                position, self._reached_s = rdb.end, rdb.created_s
             file.seek(position)
             self._in_multi = False
             reader = AofReader(position)
-            found = AofFindings(size, position)
+            found = AofFindings(size, position, has_earlier=position > 0)
             try:
                 while part := file.read(PART_BYTES):
                     reader.feed(part)
@@ -181,14 +191,14 @@ class Checker:
             record = reader.next()
             if record is None:
                 return False
-            if isinstance(record, Annotation):
-                if self.until_s is not None and record.unix_s is not None and record.unix_s > self.until_s:
+            if not isinstance(record, Annotation):
+                found.has_earlier, name = True, record[0].upper()
+                self._in_multi = name == b"MULTI" or (self._in_multi and name != b"EXEC")
+            elif self.until_s is not None and record.unix_s is not None:
+                if record.unix_s > self.until_s:
                     found.cut_at = start
                     return True
-            elif record[0].upper() == b"MULTI":
-                self._in_multi = True
-            elif record[0].upper() == b"EXEC":
-                self._in_multi = False
+                found.has_earlier, self._reached_s = True, record.unix_s
             if not self._in_multi:
                 found.good_bytes = reader.position
 

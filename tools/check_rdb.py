@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from starling.protocol.integers import parse_integer
 from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile, UnsupportedFile, UnsupportedKey
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField, FilePart, KeyRecord
@@ -24,6 +25,7 @@ _UNCHECKED = "RDB file was saved with checksum disabled: no check performed."
 class RdbFindings:
     """The result of checking a file. `end` is the offset just past the RDB data; `error` is set if it is
     corrupt, or to an UnsupportedFile if Starling cannot load it. `unsupported` counts the keys to blame.
+    `created_s` is the Unix time of the snapshot, or 0.
     """
 
     end: int = 0
@@ -32,6 +34,7 @@ class RdbFindings:
     expired: int = 0
     unsupported: int = 0
     error: CorruptFile | None = None
+    created_s: int = 0
 
 
 def check_rdb(path: Path, now_ms: int, report: Report, *, allow_trailing_data: bool = False) -> RdbFindings:
@@ -88,6 +91,8 @@ def _count(parts: Iterator[FilePart], found: RdbFindings, now_ms: int, report: R
         if isinstance(part, AuxField):
             name, value = part.name.decode(errors="replace"), part.value.decode(errors="replace")
             report(f"AUX FIELD {name} = '{value}'")
+            if name == "ctime":
+                found.created_s = parse_integer(part.value) or 0
         elif isinstance(part, KeyRecord):
             if part.database != database:
                 database = part.database

@@ -99,3 +99,27 @@ def test_invalid_manifest_or_path_is_reported(folder: Path, tmp_path_factory: py
     assert "no manifest" in check(tmp_path_factory.mktemp("empty"))[-1]
     with pytest.raises(FileNotFoundError):
         check(folder / "nothing")
+
+
+def test_annotations_of_release_1_1_are_nothing_to_roll_back_to(folder: Path) -> None:
+    path, data = folder / "a.2.incr.aof", b"#REPL:5\r\n#BATCH\r\n#TS:100\r\n" + GET
+    path.write_bytes(data)
+    for target in (folder, path):
+        assert "nothing before timestamp 99" in check(target, until_s=99)[-1]
+    assert path.read_bytes() == data
+
+
+@pytest.mark.parametrize("data", [b"", b"#REPL:5\r\n", GET + b"#TS:200\r\n" + GET])
+def test_a_time_before_the_base_file_is_refused(folder: Path, data: bytes) -> None:
+    (folder / "a.1.base.rdb").write_bytes(b"".join(snapshot([], {b"ctime": b"100"})))
+    (folder / "a.2.incr.aof").write_bytes(data)
+    assert "nothing before timestamp 99" in check(folder, until_s=99)[-1]
+    assert (folder / "a.2.incr.aof").read_bytes() == data
+    assert check(folder, until_s=100)[-1] == "All AOF files and manifest are valid"
+
+
+def test_a_timestamp_counts_although_the_child_began_the_base_file_later(folder: Path) -> None:
+    (folder / "a.1.base.rdb").write_bytes(b"".join(snapshot([], {b"ctime": b"101"})))
+    (folder / "a.2.incr.aof").write_bytes(b"#TS:100\r\n#TS:200\r\n" + GET)
+    check(folder, until_s=100)
+    assert (folder / "a.2.incr.aof").read_bytes() == b"#TS:100\r\n"
