@@ -14,4 +14,5 @@ cdef class AofBuffer:
     cdef int _database
     cdef long long _stamped_s
 
+    cpdef add_timestamp(self)
     cpdef feed(self, bytes data, int database=*)

@@ -41,15 +41,19 @@ class AofBuffer:
         self._database = NO_DATABASE
         self._stamped_s = 0
 
+    def add_timestamp(self) -> None:
+        """Appends a timestamp annotation, unless the file has one for this second."""
+        now_s = self._clock.now_ms // 1000
+        if now_s > self._stamped_s:
+            self._stamped_s = now_s
+            self.pending += timestamp_line(now_s)
+
     def feed(self, data: bytes, database: int = 0) -> None:
         """Appends a RESP-encoded write, preceded by a timestamp annotation and a SELECT where needed."""
         if not self.is_open:
             return
         if self.has_timestamps:
-            now_s = self._clock.now_ms // 1000
-            if now_s > self._stamped_s:
-                self._stamped_s = now_s
-                self.pending += timestamp_line(now_s)
+            self.add_timestamp()
         if database != self._database:
             self._database = database
             self.pending += encode_command([b"SELECT", b"%d" % database])

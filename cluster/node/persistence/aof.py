@@ -142,7 +142,10 @@ class AofWriter:
             self.annotations.rewrite_begins()
             self._next = _NextIncrement(file, self._aof_buffer.fed_bytes)
         self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
-        return self.annotations.crc
+        seed = self.annotations.crc
+        if self._aof_buffer.has_timestamps:
+            self.annotations.append()  # In a batch of writes, #BATCH would precede the first timestamp.
+        return seed
 
     def sync_increment(self, done: Callable[[str], None], *, is_final: bool) -> None:
         """Fsyncs the rewrite's incremental file, and calls `done` with "" or an error message. After a final

@@ -98,6 +98,11 @@ class PositionAnnotations:
         """Ends the batch, unless nothing has changed. Must be called before the buffer is written."""
         replication, aof_buffer = self._replication, self._aof_buffer
         if self._has_position():
+            fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
+            if aof_buffer.has_timestamps and fed_bytes == self._file_at:
+                # redis-check-aof refuses a time before the rewrite only if the file begins with a timestamp.
+                aof_buffer.add_timestamp()
+                self._sum()  # BATCH is never inserted before summed bytes.
             self._append_position()
         fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
         if self._is_exact():

@@ -257,3 +257,18 @@ def test_check_aof_reports_a_wrong_checksum(tmp_path, capsys):
         path.write_bytes(primary.disk.contents[increments(primary)[-1]].replace(b"RPUSH", name, 1))
         assert main(["check-aof", str(path)]) == 0
         assert ("wrong checksum" in capsys.readouterr().out) == (name == b"LPUSH")
+
+
+def test_each_incremental_file_begins_with_a_timestamp():
+    nodes = Nodes(aof_timestamp_enabled="yes")
+    for requests in (["PING"], ["BGREWRITEAOF"], ["BGREWRITEAOF", "INCR n"]):
+        for host in nodes.hosts:
+            client = nodes.client(host.host)
+            for request in requests:
+                client.send(*request.split())
+        nodes.run(1500)
+        nodes.write()
+        for host in nodes.hosts:
+            assert host.disk.contents[increments(host)[-1]].startswith(b"#TS:")
+    nodes.restart(*nodes.hosts)
+    nodes.check()
