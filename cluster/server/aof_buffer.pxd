@@ -14,5 +14,6 @@ cdef class AofBuffer:
     cdef int _database
     cdef long long _stamped_s
 
+    cpdef Py_ssize_t memory_bytes(self) except -1
     cpdef add_timestamp(self)
     cpdef feed(self, bytes data, int database=*)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from sys import getsizeof
+
 from starling.cluster.store.clock import Clock
 from starling.protocol.aof import timestamp_line
 from starling.protocol.resp.primitives import add_bytes, encode_command
@@ -35,6 +37,10 @@ class AofBuffer:
     def fed_bytes(self) -> int:
         """The total bytes ever added to this buffer, whether written to the AOF or still pending."""
         return self.taken_bytes + len(self.pending)
+
+    def memory_bytes(self) -> int:
+        """Returns the memory of the pending writes, including the buffer's spare capacity."""
+        return getsizeof(self.pending) if self.pending else 0
 
     def begin(self) -> None:
         """Makes a new file's first write start with SELECT, and a timestamp if `aof-timestamp-enabled`."""

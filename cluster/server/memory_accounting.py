@@ -33,7 +33,7 @@ from starling.cluster.store.keyspace import Keyspace
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
 """Between memory measurements, growth is estimated from the size of writes. A new measurement is forced once
-that estimate exceeds ESTIMATED_BYTES_MIN + used_memory / ESTIMATED_SHARE.
+that estimate exceeds ESTIMATED_BYTES_MIN + (the memory that counts toward `maxmemory`) / ESTIMATED_SHARE.
 
 The estimate is too high when writes overwrite data, because it counts all their bytes as new. If it could
 grow without limit, keys would be evicted needlessly.
@@ -152,10 +152,13 @@ class MemoryAccounting:
         """Returns `used_memory`: the last measurement, refreshed if due, plus estimated changes since."""
         is_imprecise = self._estimated_bytes > self._estimated_bytes_max
         if is_imprecise or self._clock.stopwatch_ns() >= self.cached_until_ns:
-            self._use_measurement(self._host.allocated(force=is_imprecise))
+            # A measurement that was cached for another caller may include buffers that have drained since.
+            self._use_measurement(self._host.allocated(force=is_imprecise or self.cached_until_ns > 0))
         used = max(0, self._counted_bytes + self._estimated_bytes)
         self.peak_bytes = max(self.peak_bytes, used)
-        self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
+        self._estimated_bytes_max = (
+            ESTIMATED_BYTES_MIN + max(0, used - self._excluded_bytes) // ESTIMATED_SHARE
+        )
         return used
 
     def reported_bytes(self) -> int:

@@ -32,7 +32,7 @@ class Overhead:
         self.backlog = min(server.replication.stream_bytes(), server.options.repl_backlog_size)
         self.replicas = server.replication.surplus_bytes()
         self.clients = _client_bytes(server)
-        self.append_only = len(server.aof_buffer.pending)
+        self.append_only = server.aof_buffer.memory_bytes()
         self.cluster_links = SESSION_BYTES * server.host.bus_link_count() + server.bus_bytes()
         self.scripts = server.scripting.scripts.text_bytes
         self.tracking = server.tracking.size_bytes()

@@ -536,13 +536,13 @@ class Server:
         """
         replication, buffers = self.replication, self.buffers
         clients = buffers.output_bytes() + self.tracking.size_bytes()
-        queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
+        queued = self.bus_bytes() + buffers.write_ack_bytes()
         for unread in buffers.unread_input.values():
             queued += unread.size_bytes
         queued += min(clients, allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + buffers.routed_bytes()
         stream = replication.surplus_bytes() + replication.sync_buffer_bytes
-        return stream + stream // BLOCK_OVERHEAD_SHARE + queued
+        return stream + stream // BLOCK_OVERHEAD_SHARE + queued + self.aof_buffer.memory_bytes()
 
     def bus_bytes(self) -> int:
         """Returns the memory of the bus messages that wait to be sent, acknowledged or delivered."""
@@ -555,7 +555,7 @@ class Server:
         total = (
             self.replication.stream_bytes()
             + self.replication.sync_buffer_bytes
-            + len(self.aof_buffer.pending)
+            + self.aof_buffer.memory_bytes()
             + sum([each() for each in self.replication.migration_buffers])
             + self.bus_bytes()
             + self.buffers.write_ack_bytes()

@@ -9,6 +9,7 @@ import pytest
 from starling.tools.admin.client import info
 from starling.tools.up.ports import free_port
 from tests.e2e.cluster import RunningCluster
+from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -172,3 +173,19 @@ def test_a_stored_value_counts_while_a_reply_refers_to_it(launch):
     server.connect().send("GET", "large")
     until("the reply", lambda: int(server.info("memory", "mem_clients_normal")) > 1 << 20)
     assert int(server.info("memory", "mem_not_counted_for_evict")) < 1 << 20
+
+
+@pytest.mark.both_builds
+def test_postponed_aof_writes_evict_nothing(launch, tmp_path):
+    disks = SlowDisks(tmp_path)
+    aof = ("--appendonly", "yes", "--auto-aof-rewrite-percentage", "0")
+    server = launch("starling", *CACHE, *aof, command=disks.command())
+    disks.hang(server.folder.name)
+    for number in range(20):
+        server.ok("SET", number, MESSAGE)
+    server.wait_for("persistence", "aof_pending_bio_fsync", "1")
+    for _ in range(1200):
+        server.ok("SET", 0, MESSAGE)
+    assert server.info("stats", "evicted_keys") == "0"
+    server.wait_for("memory", "mem_aof_buffer", "0")  # The buffer does not wait for the fsync forever.
+    assert server.info("stats", "evicted_keys") == "0"

@@ -147,3 +147,22 @@ def test_a_stall_during_ledger_work_does_not_freeze_used_memory() -> None:
     process.measurement = Allocated(1, 0, has_large_bytes=False)
     measured.used_bytes()
     assert 0 < measured.cached_until_ns < 10**9
+
+
+def test_buffers_do_not_let_the_estimate_grow() -> None:
+    process, waiting_bytes = Process(), 200 << 20
+    measured = MemoryAccounting(process, Clock(), (), lambda: waiting_bytes)
+    process.measurement = START._replace(large_bytes=START.large_bytes + waiting_bytes)
+    assert measured.limited_bytes() == 0
+    measured.wrote([bytes(1 << 20)])
+    measured.limited_bytes()
+    assert process.forced == 1
+
+
+def test_a_measurement_from_before_a_buffer_drained_is_not_adopted() -> None:
+    process, clock = Process(), Clock(stopwatch_ns=lambda: 2)
+    process.measurement = START._replace(cached_until_ns=1)
+    measured = MemoryAccounting(process, clock, ())
+    by_defragmentation = START._replace(large_bytes=200 << 20, cached_until_ns=3)
+    process.allocated = lambda force: START if force else by_defragmentation
+    assert measured.limited_bytes() == 0

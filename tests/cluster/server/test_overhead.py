@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
@@ -39,6 +41,7 @@ def test_the_total_is_the_sum_of_the_parts(local: Local) -> None:
     local.call("SET", "key", "value", "PX", 1000)
     found = Overhead(local.server)
     assert found.clients == local.session.memory_bytes() > SESSION_BYTES
-    assert found.append_only == len(local.server.aof_buffer.pending) > len(encode_command([b"SET", b"key"]))
+    pending = local.server.aof_buffer.pending
+    assert found.append_only == sys.getsizeof(pending) > len(pending) > len(encode_command([b"SET", b"key"]))
     assert found.tables > 0
     assert found.total == found.clients + found.append_only + found.tables
