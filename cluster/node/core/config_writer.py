@@ -1,12 +1,15 @@
 """Writes nodes.conf without making the event loop wait for an fsync.
 
 nodes.conf is only ever replaced by an fsynced file, on a thread, so a power cut leaves a whole version. A
-change first goes to `nodes.conf.recent` without an fsync, which is enough to survive a killed process.
+change first goes to `nodes.conf.recent` without an fsync, which is enough to survive a killed process. Once
+nodes.conf has caught up, that is recorded in `nodes.conf.recent`, which then overrides no earlier nodes.conf
+that an operator puts back.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from starling.cluster.node.core.config_versions import RECENT_SUFFIX, Version, add_version
@@ -39,8 +42,9 @@ class ConfigWriter:
         self._on_begun = on_begun
         self._on_ended = on_ended
         self._run_id = world.secret(8).hex()
-        self._data = b""
+        self._text, self._data = "", b""
         self._wait_for_save: Wait | None = None
+        self._wait_for_recent: Wait | None = None
         self._is_writing_recent = False
         self._recent = self._burst_ends_ms = 0
         self._timer: Timer | None = None
@@ -58,11 +62,11 @@ class ConfigWriter:
         """Records a version. A timer starts its save, after `delay_ms` unless something waits for it."""
         self.written += 1
         required, self.required = self.required, self.written
-        self._data = add_version(text, Version(self._run_id, self.written, self.saved))
+        self._text, self._data = text, add_version(text, Version(self._run_id, self.written, self.saved))
         is_burst = self._world.now_ms() < self._burst_ends_ms
         try:
             # The file of the previous process may be the only one with what we have loaded.
-            if self.saved and not (skips_recent or self._is_writing_recent):
+            if self.saved and not skips_recent and self._await_recent():
                 self._write_recent(is_burst=is_burst)
             if self._recent == self.written and not durable:
                 self.required = required
@@ -79,15 +83,35 @@ class ConfigWriter:
             self._is_writing_recent = False
             if error is None:
                 self._recent, self._burst_ends_ms = number, self._world.now_ms() + SYNC_DELAY_MS
+            self._retire_recent()  # The save may have overtaken this write.
 
         work = partial(self._world.files.replace, self._name + RECENT_SUFFIX, self._data, durable=False)
         if is_burst:  # The disk has just taken a write, and a thread for each slot would slow a reshard down.
             work()
             ended(None)
         else:
-            wait = self._world.in_background(work, ended)
-            self._is_writing_recent = True
+            self._wait_for_recent, self._is_writing_recent = self._world.in_background(work, ended), True
+            self._await_recent()
+
+    def _retire_recent(self) -> None:
+        """Records in `nodes.conf.recent` that nodes.conf is up to date, if it is."""
+        if self.saved < self.written or self._is_writing_recent or self._is_stopped:
+            return
+
+        def ended(_error: Exception | None) -> None:
+            self._is_writing_recent = False
+
+        data = add_version(self._text, Version(self._run_id, self.saved, self.saved))
+        work = partial(self._world.files.replace, self._name + RECENT_SUFFIX, data, durable=False)
+        with suppress(*RESOURCE_ERRORS):
+            self._wait_for_recent, self._is_writing_recent = self._world.in_background(work, ended), True
+
+    def _await_recent(self) -> bool:
+        """Returns whether `nodes.conf.recent` can be written. Waits at most once for each write of it."""
+        wait, self._wait_for_recent = self._wait_for_recent, None
+        if wait is not None and self._is_writing_recent:
             wait(RECENT_WAIT_MS)
+        return not self._is_writing_recent
 
     def wait(self, timeout_ms: int | None = None) -> None:
         """Blocks until the newest version is saved, or until a save fails or takes too long."""
@@ -99,6 +123,7 @@ class ConfigWriter:
     def stop(self) -> None:
         self._is_stopped = True
         self._cancel_timer()
+        self._await_recent()
 
     def _begin(self) -> Wait:
         self._on_begun()
@@ -125,6 +150,7 @@ class ConfigWriter:
             delay_ms = max(SYNC_DELAY_MS, min(self.last_ms, _IDLE_MAX_MS)) if self.is_durable else 0
             self._schedule(SYNC_DELAY_MS if error else delay_ms, self._begin)
         self._on_ended(error)
+        self._retire_recent()
 
     def _schedule(self, delay_ms: int, action: Callable[[], object]) -> None:
         def run() -> None:

@@ -87,7 +87,14 @@ def _read(files: Files, log: Log, options: ServerOptions) -> bytes:
     # redis-server creates an empty file for its lock, before it has any state.
     if not saved and (found := next(filter(files.size_bytes, _data_files(options)), None)):
         raise CorruptNodesConf(f"the file is empty, but {found} shows that this node is not new")
-    return newest(saved, files.read(name + RECENT_SUFFIX) or b"")
+    data = newest(saved, files.read(name + RECENT_SUFFIX) or b"")
+    if data != saved:
+        log(
+            "warning",
+            f"Loading {name}{RECENT_SUFFIX}, which has changes that {name} lacks, as after a crash. If you "
+            f"have put back an earlier {name} on purpose, stop this node and put it back again.",
+        )
+    return data
 
 
 def _data_files(options: ServerOptions) -> tuple[str, ...]:

@@ -136,3 +136,30 @@ def test_nodes_conf_saved_by_an_editor_is_read(encoding: str, line_end: str) -> 
     single.disk.contents["nodes.conf"] = text.replace(" ", " \t").replace("\n", line_end).encode(encoding)
     single.start()
     assert id_of(single) == node_id
+
+
+@pytest.mark.parametrize("stops_cleanly", [True, False])
+@pytest.mark.parametrize("wait_ms", [1, 500])
+def test_an_earlier_file_that_is_put_back_counts(stops_cleanly: bool, wait_ms: int) -> None:
+    single = SingleNode(cluster_enabled="yes")
+    client = single.connect()
+    client.send(b"CLUSTER ADDSLOTS 0\r\n", wait_ms=500)
+    earlier = single.disk.contents["nodes.conf"]
+    client.send(b"CLUSTER ADDSLOTS 1\r\n", wait_ms=wait_ms)
+    client.send(b"SHUTDOWN\r\n" if stops_cleanly else b"PING\r\n", wait_ms=500)
+    single.world.kill()
+    single.disk.contents["nodes.conf"] = earlier
+    single.start()
+    assert single.node.core.me.owned == 0b1
+
+
+def test_the_changes_of_a_killed_process_are_applied_once_and_logged() -> None:
+    single, _ = killed_node("CLUSTER ADDSLOTS 0")
+    earlier = single.disk.contents["nodes.conf"]
+    single.start()
+    assert single.logged("Loading nodes.conf.recent")
+    single.connect().send(b"SHUTDOWN\r\n")
+    single.disk.contents["nodes.conf"] = earlier
+    single.start()
+    assert not single.node.core.me.owned
+    assert not single.logged("nodes.conf.recent")
