@@ -94,6 +94,8 @@ class LocalCluster:
             node_dir.follow_move()
         self.absent: list[Member] = []
         self.problem = ""
+        self.was_stopped = self._previous is None
+        """Whether up() has started all members, so that stopping them only undoes its own work."""
         self.tls = self._tls_of(self.node_dirs[0])
         self._login = login
         self.access = self._access_to(self.node_dirs[0])
@@ -189,8 +191,8 @@ class LocalCluster:
     def up(self, *, timeout_s: float = 60.0) -> None:
         """Starts every node that is not running, and waits until the cluster is healthy.
 
-        If a port is in use or a node fails to start, it stops the nodes that it started and raises
-        AdminError.
+        Raises AdminError if that fails. The nodes of a new cluster are then stopped. Members of an existing
+        one keep running, since any of them may be the last node of its shard by then.
         """
         if self._previous is None:
             self._create(timeout_s)
@@ -268,20 +270,37 @@ class LocalCluster:
                 "cluster-secret and CONFIG REWRITE on all nodes"
             )
         interim = {node_dir: self._interim_options(node_dir, previous) for node_dir in missing}
+        self.was_stopped = len(missing) == len(self.node_dirs) and not self.members.outside
         try:
-            for node_dir in missing:
-                self.start(node_dir, interim[node_dir])
-            for node_dir in missing:
-                self.wait_until_serving(node_dir)
+            self._start_members(interim)
             self._wait_for_members(timeout_s)
-            for node_dir in missing:
-                if interim[node_dir]:
+        except UnreachableError:
+            self.require_running()
+            raise
+        except KeyboardInterrupt:
+            if self.was_stopped:
+                self._stop(missing)
+            raise
+
+    def _start_members(self, interim: Mapping[NodeDir, Mapping[str, str]]) -> None:
+        """Starts the nodes, and saves the settings of those that answer, even if others do not."""
+        for node_dir, options in interim.items():
+            self.start(node_dir, options)
+        failures: dict[NodeDir, AdminError] = {}
+        for node_dir, options in interim.items():
+            try:
+                self.wait_until_serving(node_dir)
+                if options:
                     wanted = self._explicit["appendonly"].lower()
                     appendonly.switch(self.client(node_dir), wanted, self._report)
-            self._save_settings(missing)
-        except BaseException:
-            self._stop(missing)
-            raise
+            except AdminError as error:
+                failures[node_dir] = error
+        if serving := [node_dir for node_dir in interim if node_dir not in failures]:
+            when_loaded(partial(self._save_settings, serving), self._report)
+        elif self.was_stopped:
+            self._stop(list(interim))  # As with a wrong password, so that `up` can be repeated.
+        if failures:
+            raise next(iter(failures.values()))
 
     def adopt_running(self) -> None:
         """Takes over the members in the directory that were started by hand and are running."""

@@ -261,13 +261,13 @@ def _run(
     started_s = time.monotonic()
     is_new = read_layout(folder) is None
     with interrupted_once():
-        is_up = False
+        stops = is_detached = False
         try:
             if _only_resizes(cluster, size):
                 detach = True  # Whoever started the cluster also stops it.
             else:
                 cluster.up()
-            is_up = True
+            stops = cluster.was_stopped and not detach
             if is_new:
                 delete_resize_state(folder)  # It can only be from an earlier cluster in this directory.
             elif is_resize_wanted(cluster, *size):
@@ -275,14 +275,26 @@ def _run(
             unlock()  # Another `up` may restart dead nodes while this one watches.
             _show(cluster, folder, time.monotonic() - started_s)
             _show_commands(cluster, folder, detach=detach)
+            is_detached = detach
             if not detach:
-                _watch(cluster)
+                stops = _watch(cluster)
+        except AdminError:
+            stops = False  # Clients may be using the cluster.
+            raise
         finally:
             cluster.close()
-            if is_up and not detach:
+            if stops:
                 _report(f"{cluster.down()} nodes stopped")
+            elif cluster.processes and not is_detached:
+                _show_running(folder)
     if detach and cluster.problem:
         raise typer.Exit(1)
+
+
+def _show_running(folder: Path) -> None:
+    if count := len(running_nodes(folder.resolve())):
+        up, down = (shlex.join(["starling", name, *_dir_args(folder)]) for name in ("up", "down"))
+        _report(f"{count} nodes keep running: `{up} --detach` starts any others, and `{down}` stops them")
 
 
 def _resize(cluster: LocalCluster, size: Size, folder: Path) -> None:
@@ -445,11 +457,11 @@ def _show_plain_addresses(cluster: LocalCluster, port: int) -> None:
         )
 
 
-def _watch(cluster: LocalCluster) -> None:
-    """Blocks until Ctrl-C. A node that exits is reported, and the others keep running."""
-    say("Press Ctrl-C to stop the cluster")
+def _watch(cluster: LocalCluster) -> bool:
+    """Returns True on Ctrl-C, or False once the nodes that this `up` started have all exited."""
     ended: set[int] = set()
     try:
+        say("Press Ctrl-C to stop the cluster")
         while len(ended) < len(cluster.processes):
             time.sleep(_WATCH_S)
             for port, process in cluster.processes.items():
@@ -458,3 +470,5 @@ def _watch(cluster: LocalCluster) -> None:
                     say(f"the node at port {port} exited with code {process.returncode}")
     except KeyboardInterrupt:
         _report("stopping")
+        return True
+    return False

@@ -19,7 +19,8 @@ import pytest
 
 from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.admin.common import waiting
-from starling.tools.up import subcommands
+from starling.tools.up import local, subcommands
+from starling.tools.up.layout import read_layout
 from starling.tools.up.local import HOST
 from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.ports import free_port
@@ -234,3 +235,34 @@ def test_taken_default_ports_are_avoided(tmp_path: Path, run: Run, monkeypatch: 
     saved.rename(folder / "cluster.json")
     assert f"redis-cli -c -p {port + 100}\n" in run(*up)
     assert call(port + 100, "GET", KEY) == b"kept"
+
+
+def test_a_failed_up_leaves_the_members_running(
+    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder, port = tmp_path / "c", free_port(3)
+    first, second, third = (NodeDir(folder / str(each), each) for each in range(port, port + 3))
+    up = ("up", "--dir", folder)
+    run(*up, "--detach", "--port", port, "--replicas", 0, *QUICK)
+
+    def up_with(module: Any, step: str, fault: Callable[[], None], code: int) -> str:
+        original = getattr(module, step)
+        with monkeypatch.context() as patch:
+            patch.setattr(module, step, lambda *args, **named: fault() or original(*args, **named))
+            return run(*up, code=code)
+
+    kill(first)
+    printed = up_with(local, "wait_until_healthy", lambda: kill(second), 1)
+    assert first.pid() and third.pid()
+    assert f"port {second.port} has exited" in printed and "2 nodes keep running" in printed
+    up_with(subcommands, "_show", lambda: kill(first), 1)
+    assert second.pid() and third.pid()
+    up_with(subcommands, "_watch", lambda: kill(first), 0)
+    assert second.pid() and third.pid()
+    up_with(local, "wait_until_healthy", lambda: signal.raise_signal(signal.SIGINT), 130)
+    assert run("down", "--dir", folder) == "3 nodes stopped\n"
+
+    (first.folder / "dump.rdb").write_bytes(b"damaged")
+    assert "did not start" in run(*up, "--option", "timeout=700", code=1)
+    assert second.pid() and third.pid()
+    assert read_layout(folder).options["timeout"] == "700"
