@@ -57,7 +57,6 @@ from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.shared.directives import preset_directives
 from starling.cluster.node.shared.join_passwords import JoinPasswords, password_hashes
 from starling.cluster.node.shared.manager import SharedManager
-from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.standalone.handshake import KEY_BYTES
 from starling.cluster.node.standalone.port import StandalonePort
@@ -70,7 +69,6 @@ from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.data_state import DataEvent
 from starling.protocol.history import TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD
 
@@ -126,7 +124,6 @@ class ServerNode:
         if options.cluster_enabled:
             self.core = load_core(world, self.log, options, self.settings, self.replication.data)
         folder = AofFolder(world.files, self.log, options)
-        self.newer_snapshot = NewerSnapshot(folder)
         precedence = self._preset_shared(folder, process)
         self.server = self._build_server()
         world.report_timings(self.server.statistics.loop, self.server.record_latency)
@@ -172,7 +169,6 @@ class ServerNode:
         self._configured_hashes = password_hashes(options)
         precedence = Precedence(self.world, self.log, options, content, process.sources)
         preset_directives(options, content, precedence, folder)
-        self.newer_snapshot.choose_file(options, self.core.me.node_id)
         update_settings(self.settings, options, self.bus_port)
         self.log.configure(options)
         self.world.keepalive_s = options.tcp_keepalive
@@ -402,11 +398,11 @@ class ServerNode:
         if self.autopilot is not None:
             self.autopilot.delete_obsolete_data()
         if self.core is not None and self.driver is not None and self.data_proof is not None:
-            if self.options.appendonly:
+            if self.options.appendonly and self.data_set.is_from_aof:
                 self.core.execute(self.world.now_ms(), MarksLoaded())
             if self.server.is_sharded:  # An unsharded node must not claim or import single slots.
                 self.core.execute(self.world.now_ms(), KeysLoaded(self.server.filled_slots()))
-            loaded = self.data_proof.verify(describe_data(self.server), is_damaged=self.data_set.is_damaged)
+            loaded = self.data_proof.verify(describe_data(self.server), self.data_set.file_state)
             self.core.execute(self.world.now_ms(), loaded)
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.data_loaded()
@@ -420,7 +416,7 @@ class ServerNode:
             if self.shared is not None:
                 self.shared.data_loaded()
         elif self.options.replicaof is not None:
-            self.replication.data.apply(DataEvent.DOUBT)
+            self.replication.data.loaded(self.data_set.file_state)
             self.replicate_from(self.options.replicaof)
         self.log("notice", "Ready to accept connections")
         if self.options.unixsocket:
@@ -570,7 +566,6 @@ class ServerNode:
         is_replica = replication.primary is not None
         database = self.engine.applied_database if is_replica else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
-        position |= self.newer_snapshot.aux()
         if replication.divergence.error or replication.backlog is None:
             return position  # Without repl-id, a restart from this file leads to a full sync.
         return position | {

@@ -201,6 +201,9 @@ class Files(Protocol):
     def size_bytes(self, name: str) -> int | None:
         """Returns a file's size, or None if it does not exist. Raises OSError."""
 
+    def changed_ns(self, name: str) -> int:
+        """Returns the Unix time of the last change to a file's inode, or 0 for no file. Raises OSError."""
+
     def truncate(self, name: str, size_bytes: int) -> None:
         """Truncates a file and fsyncs it. Raises OSError."""
 

@@ -46,6 +46,10 @@ class OsFiles:
         status = self._status(name)
         return None if status is None else status.st_size
 
+    def changed_ns(self, name: str) -> int:
+        status = self._status(name)
+        return 0 if status is None else status.st_ctime_ns
+
     def synced_bytes(self, name: str) -> int | None:
         return self.calls.synced_size(name)
 

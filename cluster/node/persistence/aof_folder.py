@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
+from itertools import count
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
@@ -23,6 +25,12 @@ class AofFolderError(Exception):
     """The AOF directory cannot be used. Nothing in it has been modified."""
 
 
+def kept_name(files: Files, name: str) -> str:
+    """Returns a free name under which to keep a file that was not loaded. Raises OSError."""
+    names = (f"{name}.kept-{number}" for number in count(1))
+    return next(each for each in names if files.size_bytes(each) is None)
+
+
 class AofFolder:
     """Manages the AOF directory. `manifest` mirrors the file on disk. Its writes wait for fsyncs."""
 
@@ -33,6 +41,8 @@ class AofFolder:
         """The history files that stay for partial resyncs."""
         self.has_released_files = False
         """Whether such a file has become obsolete since the last attempt to delete any."""
+        self.is_unloaded = False
+        """Whether the files may have writes that this node has never loaded."""
         self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
@@ -72,7 +82,7 @@ class AofFolder:
     def read(self) -> None:
         """Reads the manifest, and moves in an AOF from before Redis 7.0. Raises AofFolderError or OSError."""
         self.read_manifest()
-        if self._is_old_style():
+        if self.is_old_style():
             self._adopt_old_style()
 
     def _parsed(self, data: bytes) -> Manifest:
@@ -85,7 +95,7 @@ class AofFolder:
                 self._log("warning", f">>> '{error.text.decode(errors='replace')}'")
             raise AofFolderError(error.reason) from error
 
-    def _is_old_style(self) -> bool:
+    def is_old_style(self) -> bool:
         """Whether a single-file AOF from before Redis 7.0 must be moved into the AOF directory. That is so if
         the file exists, and the manifest is missing or was left by a crash during an earlier move.
         """
@@ -110,6 +120,21 @@ class AofFolder:
     def make(self) -> None:
         """Creates the directory unless it exists. Its first manifest makes it durable. Raises OSError."""
         self.files.make_folder(self._options.appenddirname, durable=False)
+
+    def next_manifest(self) -> Manifest:
+        """Returns the manifest to add a base file to. It omits unloaded files, so they are never deleted."""
+        manifest = self.manifest.copy()
+        return replace(manifest, base=None, increments=[]) if self.is_unloaded else manifest
+
+    def replaced(self, manifest: Manifest) -> None:
+        """Called when write_rewritten() has succeeded."""
+        if self.is_unloaded:
+            self._log(
+                "warning",
+                f"The AOF files that were not loaded are kept, and listed in {self._manifest_path}.kept-N. "
+                "Delete them if you do not need them.",
+            )
+        self.manifest, self.is_unloaded = manifest, False
 
     def sync(self) -> None:
         """Fsyncs the directory, as a killed process may not have after a new manifest. Raises OSError."""
@@ -136,6 +161,8 @@ class AofFolder:
                 self.files.rename(temporary, self.path(each.name), durable=False)
             self.size_bytes(each)  # A missing file must not be listed.
             self.sync()
+        if self.is_unloaded:
+            self.files.write_atomically(kept_name(self.files, self._manifest_path), self.manifest.encode())
         self._write(manifest)
 
     def may_have(self, manifest: Manifest) -> bool:

@@ -32,7 +32,7 @@ class AofInstaller:
 
         def ended(error: Exception | None) -> None:
             if error is None:
-                folder.manifest = manifest
+                folder.replaced(manifest)
             elif folder.may_have(manifest):
                 # Only the directory fsync has failed, so a power cut could still bring back the old one.
                 self._log_throttled("warning", f"Can't fsync the AOF manifest: {error_text(error)}")

@@ -17,6 +17,7 @@ from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT
 from starling.cluster.node.persistence.aof_install import AofInstaller
 from starling.cluster.node.persistence.child_progress import AOF
+from starling.cluster.node.persistence.file_choice import describe_aof
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
@@ -60,6 +61,7 @@ class AofRewriter:
         self._dir = self._options.dir
         rdb.is_rewriting = lambda: self.is_running
         rdb.free_disk = aof.backlog.free_disk
+        rdb.describe_aof = lambda: describe_aof(aof, len(server.aof_buffer.pending))
         aof.has_child = lambda: rdb.children.is_running
         self._installer = AofInstaller(world, log, aof.folder)
         self._rewrite: _Rewrite | None = None
@@ -241,7 +243,7 @@ class AofRewriter:
     def start(self) -> str | None:
         """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
-        manifest = self._folder.manifest.copy()
+        manifest = self._folder.next_manifest()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
         if self._aof.state != OFF:
             manifest.add_increment(self._folder.prefix)

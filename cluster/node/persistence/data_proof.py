@@ -73,39 +73,38 @@ class DataProof:
         self._writes = SavedWrites(world, server.core, server.replication)
         aof.on_base_installed, aof.on_written = self.update, self._writes.written
 
-    def verify(self, loaded: DataReport, *, is_damaged: bool) -> DataLoaded:
-        """Finds the state of the data that was loaded at startup."""
-        saved = self._core.replication.saved_data
+    def verify(self, loaded: DataReport, file_state: DataState) -> DataLoaded:
+        """Finds the state of the data that was loaded at startup, and what stays true in nodes.conf."""
+        saved, verified = self._core.replication.saved_data, None
         self._is_running, self._may_have_proof = True, saved is not None and saved.is_complete
-        is_empty = loaded.content is Content.NOTHING and not loaded.position.id
-        if is_damaged or (saved == DAMAGED_FILES and not is_empty):
-            return DataLoaded(replace(loaded, state=DataState.DAMAGED), DAMAGED_FILES)
-        verified = self._verified(saved, loaded)
-        if verified is not None:
-            state = DataState.PROVEN if verified.is_complete else DataState.RESTORED
-        elif is_empty:
-            state = DataState.EMPTY
-        else:
-            # A primary records no partial coverage, because no election depends on that.
-            is_recent = self._options.appendonly and not self._core.me.is_replica
-            state = DataState.RESTORED if is_recent else DataState.SUSPECT
+        state = self._state_of(loaded, file_state, saved)
+        if state is DataState.DAMAGED:
+            verified = DAMAGED_FILES
+        elif saved is not None and state is DataState.PROVEN:
+            verified = SavedData(Coverage.FINAL, loaded.position, saved.source)
+        elif saved is not None and state is DataState.RESTORED:
+            verified = SavedData(Coverage.PARTIAL, loaded.position)
         return DataLoaded(replace(loaded, state=state), verified)
 
-    def _verified(self, saved: SavedData | None, loaded: DataReport) -> SavedData | None:
-        """Returns how much of `saved` is true of the loaded data."""
+    def _state_of(self, loaded: DataReport, file_state: DataState, saved: SavedData | None) -> DataState:
         position = loaded.position
-        if saved is None:
-            return None
-        is_reached = relation(position, saved.position) is Relation.INCLUDES
-        if saved.is_complete:
+        is_empty = loaded.content is Content.NOTHING and not position.id
+        if file_state is DataState.DAMAGED or (saved == DAMAGED_FILES and not is_empty):
+            return DataState.DAMAGED
+        is_reached = saved is not None and relation(position, saved.position) is Relation.INCLUDES
+        if saved is not None and saved.is_complete:
             last = self._acks.read() if saved.coverage is Coverage.GROWING else saved.position
             if is_reached and relation(position, last) is Relation.INCLUDES:
                 self._log("notice", "The loaded data has every write that this node has acknowledged.")
-                return SavedData(Coverage.FINAL, position, saved.source)
+                return DataState.PROVEN
             self._log("warning", "The loaded data may lack writes that this node has acknowledged.")
+        if is_empty:
+            return DataState.EMPTY
+        if saved is None:  # Only replicas record partial coverage.
+            return DataState.SUSPECT if self._core.me.is_replica else file_state
         # An empty node must not replace a primary that may return with the keys.
         is_copy = (is_reached and not saved.is_complete) or (position.id and loaded.content is Content.KEYS)
-        return SavedData(Coverage.PARTIAL, position) if is_copy and self._options.appendonly else None
+        return file_state if is_copy else DataState.SUSPECT
 
     def update(self) -> None:
         """Called when the role, the settings or the data change."""

@@ -2,26 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from dataclasses import replace
+from functools import partial
 from typing import Protocol
+from zlib import crc32
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import WAITING, AofWriter
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError, kept_name
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.file_choice import DataFiles
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
-from starling.cluster.node.persistence.rdb import DISCARDED, RdbPersistence
+from starling.cluster.node.persistence.rdb import DISCARDED, PART_BYTES, RdbPersistence
+from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
-from starling.protocol.aof_trailers import Trailer
+from starling.protocol.aof_manifest import HISTORY
+from starling.protocol.aof_trailers import SEED_FIELD, Trailer
+from starling.protocol.data_state import DataState
 from starling.protocol.history import NO_TOKEN, TOKEN_FIELD, Offer
-from starling.protocol.position import AUX_FIELD, Position, parse_position
+from starling.protocol.integers import parse_integer
+from starling.protocol.position import AUX_FIELD, Position, Relation, parse_position, relation
 from starling.protocol.rdb.errors import CorruptFile
 
 ID_CHARACTERS = 40
+_RDB_CHECKSUM_BYTES = 8
+
+
+def _position(aux: dict[bytes, bytes]) -> Position:
+    return parse_position(
+        aux.get(AUX_FIELD) or aux.get(b"repl-id", b"") + b":" + aux.get(b"repl-offset", b"")
+    )
 
 
 class DataHost(Protocol):
@@ -50,12 +65,18 @@ class DataSet:
         self._aof_end: tuple[Trailer, Trailer] | None = None
 
     @property
-    def is_damaged(self) -> bool:
-        """Whether the loaded files have a wrong checksum."""
-        return self._aof_loader.is_damaged
+    def is_from_aof(self) -> bool:
+        return self._aof_loader.has_loaded
+
+    @property
+    def file_state(self) -> DataState:
+        """What the loaded files show by themselves. A snapshot may be of any age, unlike an AOF."""
+        if self._aof_loader.is_damaged:
+            return DataState.DAMAGED
+        return DataState.RESTORED if self.is_from_aof else DataState.SUSPECT
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
-        """Loads the data at startup. With `appendonly yes` the RDB file is ignored, even if there is no AOF.
+        """Loads the newer file at startup (file_choice.py), and converts it if `appendonly` names the other.
         `done` is called when loading ends, which may be before or after this method returns.
         """
         host = self._host
@@ -64,11 +85,25 @@ class DataSet:
             self.is_loaded = error is None
             done(error)
 
-        if host.server.options.appendonly:
-            host.loading.begin(self._load_aof(), self._aof_loader, ended)
-        else:
-            alive_at_ms = 0 if self._starts_as_replica() else host.world.unix_ms()
-            host.loading.begin(self._load_rdb(alive_at_ms), host.rdb, ended)
+        appendonly = host.server.options.appendonly
+        try:
+            if appendonly:
+                self._folder.read()
+            else:
+                self._folder.read_manifest()
+            files = DataFiles(self._folder, host.server.options)
+            loads_aof, is_proven = files.choose()
+        except (AofFolderError, OSError) as error:
+            ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}"))
+            return
+        if loads_aof:
+            work = self._load_aof(files, is_proven=is_proven) if appendonly else self._convert_aof(files)
+            host.loading.begin(work, self._aof_loader, ended)
+            return
+        if not is_proven:
+            self._folder.is_unloaded = bool(self._folder.manifest.files)
+            host.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
+        host.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), host.rdb, ended)
 
     def _starts_as_replica(self) -> bool:
         server = self._host.server
@@ -76,23 +111,102 @@ class DataSet:
             return server.core.me.is_replica
         return server.options.replicaof is not None
 
-    def _load_rdb(self, alive_at_ms: int) -> Work:
-        """Loads the RDB file. The manifest of any existing AOF is read too, so that enabling the AOF later
-        continues its sequence numbers and never reuses a file name.
-        """
+    def _load_rdb(self) -> Work:
+        host = self._host
+        # If the file becomes the base of an AOF, that must record the deletion of its expired keys.
+        keeps_expired = self._starts_as_replica() or host.server.options.appendonly
         try:
-            self._folder.read_manifest()
-        except (AofFolderError, OSError) as error:
-            raise LoadError(
-                f"Fatal error: can't read the manifest of the append only file: {error}"
-            ) from error
-        try:
-            yield from self._host.rdb.load(alive_at_ms=alive_at_ms)
+            yield from host.rdb.load(alive_at_ms=0 if keeps_expired else host.world.unix_ms())
         except LoadError as error:
             raise LoadError(f"Fatal error loading the DB: {error}. Exiting.") from error
         self._folder.delete_history()
 
-    def _load_aof(self) -> Work:
+    def _convert_rdb(self, files: DataFiles) -> Work:
+        """Loads the RDB file, and makes a copy of it the base of a new AOF. Until the manifest lists that
+        copy, a restart makes the same choice again.
+        """
+        host, folder, options = self._host, self._folder, self._host.server.options
+        host.log("warning", f"Loading {options.dbfilename}, because the AOF is missing or older.")
+        yield from self._load_rdb()
+        manifest = folder.next_manifest()
+        # The snapshot must not seem to describe the new AOF.
+        manifest.base_sequence = max(manifest.base_sequence, files.record.sequence)
+        manifest.retire_increments(keep_last=False)
+        history = [*manifest.history, *([replace(manifest.base, kind=HISTORY)] if manifest.base else [])]
+        try:
+            base = folder.unused(partial(manifest.set_base, folder.prefix, is_rdb=True))
+            manifest.history = history
+            if failure := (yield from self._copy_rdb(folder.path(base.name))):
+                if not folder.manifest.files or options.appendfsync == "always":
+                    raise OSError(failure)
+                # The AOF may have been turned off because the disk is full, and the node must still start.
+                host.log("warning", f"Can't replace the AOF yet: {failure}")
+                host.aof.wait_for_base()
+                host.aof_rewriter.is_scheduled = True
+                return
+            folder.write_rewritten(manifest)
+            folder.replaced(manifest)
+            host.aof.open_last()
+            host.aof_rewriter.loaded()
+        except OSError as error:
+            raise LoadError(
+                f"Fatal error: can't create an AOF from {options.dbfilename}: {error_text(error)}"
+            ) from error
+
+    def _copy_rdb(self, path: str) -> Generator[bool, None, str]:
+        """Copies the loaded RDB data on a thread, without any bytes that follow it, which an AOF would take
+        for commands. Returns "" or an error message.
+        """
+        host, size_bytes = self._host, self._host.rdb.loaded_bytes
+        read = partial(host.world.files.read_range, host.server.options.dbfilename)
+        seed = parse_integer(host.rdb.aux.get(SEED_FIELD, b""))
+        checksum = read(size_bytes - _RDB_CHECKSUM_BYTES, size_bytes)
+        host.aof.annotations.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
+        outcome: list[str] = []
+
+        def copy() -> None:
+            self._folder.make()
+            parts = (read(at, min(size_bytes, at + PART_BYTES)) for at in range(0, size_bytes, PART_BYTES))
+            host.world.files.write_atomically(path, parts)
+
+        def copied(error: Exception | None) -> None:
+            outcome.append("" if error is None else error_text(error))
+            host.loading.wake()
+
+        host.world.in_background(copy, copied)
+        while not outcome:
+            yield False
+        return outcome[0]
+
+    def _convert_aof(self, files: DataFiles) -> Work:
+        """Loads the AOF although it is off. It stays the newer file until a snapshot has been saved."""
+        host, options = self._host, self._host.server.options
+        host.log("warning", f"Loading the AOF, because {options.dbfilename} is missing or older.")
+        try:
+            yield from self._aof_loader.load()
+            self._aof_end = self._aof_loader.verified_end()
+        except (LoadError, OSError) as error:
+            raise LoadError(
+                f"{error}. To start without the AOF, move {options.appenddirname} away"
+            ) from error
+        if options.save:
+            if files.has_snapshot and not files.snapshot.is_empty:
+                self._keep_snapshot()  # The operator may have meant to return to it.
+            host.rdb.is_scheduled = True
+
+    def _keep_snapshot(self) -> None:
+        files, name = self._host.world.files, self._host.server.options.dbfilename
+        outcome = "will be overwritten"
+        # A replica would collect a file from each interrupted full sync, until its disk is full.
+        if not self._starts_as_replica():
+            try:
+                files.rename(name, kept := kept_name(files, name))
+                outcome = f"is kept as {kept}"
+            except OSError as error:
+                outcome = f"can't be renamed: {error_text(error)}"
+        self._host.log("warning", f"{name} was not loaded, may have other data than the AOF, and {outcome}")
+
+    def _load_aof(self, files: DataFiles, *, is_proven: bool) -> Work:
         host = self._host
         try:
             yield from self._aof_loader.load()
@@ -107,18 +221,24 @@ class DataSet:
             raise LoadError(
                 f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}"
             ) from error
+        if not is_proven and not self._has_reached(_position(files.snapshot.aux)):
+            self._keep_snapshot()
+
+    def _has_reached(self, position: Position) -> bool:
+        """Without a backlog, writes leave the offset at 0."""
+        return position.offset > 0 and relation(self._aof_loader.position, position) is Relation.INCLUDES
 
     def resume_history(self) -> None:
         """Restores the replication id and offset that the loaded RDB file or AOF recorded."""
         host = self._host
-        position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
+        position = self._aof_loader.position if self._aof_loader.has_loaded else _position(host.rdb.aux)
         self._allow_partial_resync()
         is_resumed = self._aof_end is not None and self._resume_from_aof(*self._aof_end, position.offset)
         host.rdb.expired_keys.clear()
         host.replication.inherit(position, host.world.now_ms())
         if host.server.core is not None and not self._starts_as_replica():
             host.replication.pinned = position
-        if is_resumed:
+        if is_resumed and host.server.options.appendonly:
             host.aof.annotations.resume()
         else:
             host.aof.backlog.clear()
@@ -143,12 +263,6 @@ class DataSet:
             return False
         host.replication.resume(loaded, database, host.world.now_ms(), as_replica=self._starts_as_replica())
         return True
-
-    def _rdb_position(self) -> Position:
-        aux = self._host.rdb.aux
-        return parse_position(
-            aux.get(AUX_FIELD) or aux.get(b"repl-id", b"") + b":" + aux.get(b"repl-offset", b"")
-        )
 
     def _allow_partial_resync(self) -> None:
         """Restores the replication id and offset from the RDB file. The file matches that offset exactly, so
@@ -182,8 +296,7 @@ class DataSet:
             return
         host.engine.propagate(0, [b"FLUSHALL"])
         host.aof.flush(force=True)
-        # A replica has an RDB file from its full sync even without save points.
-        if host.world.files.size_bytes(host.server.options.dbfilename) is not None:
+        if host.rdb.is_needed_when_empty():
             host.rdb.stop()
             host.rdb.write()
 

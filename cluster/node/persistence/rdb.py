@@ -65,6 +65,8 @@ class RdbPersistence:
         """Whether a child is rewriting the append only file."""
         self.free_disk: Callable[[], bool] = lambda: False
         """Deletes the files that only serve partial resyncs, and returns whether there were any."""
+        self.describe_aof: Callable[[], dict[bytes, bytes]] = dict
+        """Returns the auxiliary fields by which a restart compares the RDB file with the AOF, if any."""
         self._child_since_ms = 0
         self._child_dirty = 0
         self.flush_is_due = False
@@ -151,7 +153,7 @@ class RdbPersistence:
             raise LoadError(f"{name}: {error_text(error)}") from error
         finish_rdb(self._server, self._log, loader)
         self.keys_loaded, self.keys_expired = loader.keys_loaded, len(expired)
-        self.expired_keys = expired
+        self.expired_keys, self.loaded_bytes = expired, loader.offset
         self._log_loaded(loader, started_ms)
 
     def _steps(self, loader: dump.Loader) -> Work:
@@ -207,6 +209,7 @@ class RdbPersistence:
         count: Callable[[int], None] = lambda _: None,
         parts: frozenset[str] = RDB_PARTS,
         version: int | None = None,
+        is_own_file: bool = False,
     ) -> Iterable[bytes]:
         """Serializes the dataset as the byte chunks of an RDB file. `parts` selects whether keys, function
         libraries or both are included. The `count` callback receives the number of keys written since its
@@ -223,6 +226,8 @@ class RdbPersistence:
             aux[SEED_FIELD] = b"%d" % aof_seed
         elif parts == RDB_PARTS:  # A filtered snapshot is not the data at any offset.
             aux |= self._own_aux()
+        if is_own_file:
+            aux |= self.describe_aof()
         aux[b"aof-base"] = b"0" if aof_seed is None else b"1"
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version
@@ -255,13 +260,21 @@ class RdbPersistence:
         """
         self.started_snapshots += 1
         try:
-            self._world.files.write_atomically(self._options.dbfilename, self.snapshot())
+            self._world.files.write_atomically(self._options.dbfilename, self.snapshot(is_own_file=True))
         except RESOURCE_ERRORS as error:
             self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
             return self.write() if self.free_disk() else _FAILED
         self._saved(self._server.dirty, self.started_snapshots)
         self._log("notice", "DB saved on disk")
         return None
+
+    def is_needed_when_empty(self) -> bool:
+        """Whether only a new snapshot keeps a restart from loading the old one, or an AOF that is off. A
+        replica has an RDB file from its full sync even without save points.
+        """
+        options = self._options
+        has_file = self._world.files.size_bytes(options.dbfilename) is not None
+        return has_file or bool(options.save and not options.appendonly and self.describe_aof())
 
     def flushed(self, *, saves_now: bool) -> None:
         """Called after FLUSHALL: kills a running background save and, if save points are configured,
@@ -294,7 +307,7 @@ class RdbPersistence:
     def _write_in_thread(self) -> None:
         """Saves a nearly empty dataset. Unlike a child, this does not make the next SAVE or BGSAVE fail."""
         files, name, dirty = self._world.files, self._options.dbfilename, self._server.dirty
-        temporary, data = f"temp-flushed-{name}", b"".join(self.snapshot())
+        temporary, data = f"temp-flushed-{name}", b"".join(self.snapshot(is_own_file=True))
 
         def written(error: Exception | None) -> None:
             number, self._thread_snapshot = self._thread_snapshot, None
@@ -364,7 +377,7 @@ class RdbPersistence:
         try:
             child = self._world.fork_save(
                 self._options.dbfilename,
-                lambda: self.snapshot(count=progress.count, version=version),
+                lambda: self.snapshot(count=progress.count, version=version, is_own_file=True),
                 ended,
                 progress,
             )

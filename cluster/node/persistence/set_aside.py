@@ -81,7 +81,7 @@ class DataArchiver:
             if name not in moved:
                 self.world.files.rename(name, f"{folder}/{name}")
         if self.server.options.appenddirname not in self._data_files(""):
-            self.aof.folder.manifest = Manifest()
+            self.aof.folder.manifest, self.aof.folder.is_unloaded = Manifest(), False
         self.log("warning", f"The data files of this removed node are now in the directory {folder}")
 
     def _empty(self) -> None:
@@ -89,7 +89,7 @@ class DataArchiver:
         self.server.drop_all_keys()
         self.server.replication.forget_history()
         self.rdb.stop()
-        if self.server.options.dbfilename in self._data_files("") and (failure := self.rdb.write()):
+        if self.rdb.is_needed_when_empty() and (failure := self.rdb.write()):
             raise OSError(failure)
         if self.server.options.appendonly:
             self.aof_rewriter.switch_off()

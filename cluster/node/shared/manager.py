@@ -26,7 +26,6 @@ from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.history import untouched_parts
 from starling.cluster.node.shared.libraries import SharedLibraries
-from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.own_values import fingerprints, with_parts_of
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
@@ -70,7 +69,6 @@ class SharedHost(Protocol):
     engine: Engine
     data_set: DataSet
     config_changes: ConfigChanges
-    newer_snapshot: NewerSnapshot
 
 
 def _logins(rules: bytes | None) -> set[bytes]:
@@ -276,10 +274,8 @@ class SharedManager:
         file, sequence = self._precedence.file, self._folder.manifest.base_sequence
         before = file.outdated_aof
         if APPENDONLY in self._core.shared.unstored.entries:
-            # A restart turns the AOF on again, and must load it unless there is a newer snapshot.
-            if not self._server.options.appendonly:
-                self._host.newer_snapshot.aof_stopped(self._core.me.node_id)
-        elif self._host.data_set.is_loaded and sequence != before:
+            return False  # A restart turns the AOF on again, and loads it unless there is a newer snapshot.
+        if self._host.data_set.is_loaded and sequence != before:
             file.outdated_aof = None if self._server.options.appendonly else sequence
         return file.outdated_aof != before
 

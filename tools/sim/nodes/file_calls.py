@@ -123,7 +123,8 @@ class SimFileCalls:
         inode = self._find(file) if isinstance(file, str) else self._open[file].inode
         mode, size = (stat.S_IFREG, len(inode.data)) if isinstance(inode, File) else (stat.S_IFDIR, 0)
         links = sum(each is inode for _, each in self._tree.root.walk())
-        return os.stat_result((mode | 0o644, 0, 0, links, 0, 0, size, 0, 0, 0))
+        times = {"st_ctime_ns": inode.changed_ns if isinstance(inode, File) else 0}
+        return os.stat_result((mode | 0o644, 0, 0, links, 0, 0, size, 0, 0, 0), times)
 
     def rename(self, old: str, new: str) -> None:
         self._world.use_disk("change")

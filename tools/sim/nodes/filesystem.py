@@ -8,6 +8,7 @@ zeros, as a whole or in parts.
 from __future__ import annotations
 
 import errno
+import itertools
 import os
 import random
 from collections import deque
@@ -17,6 +18,8 @@ from typing import Self
 
 SECTOR_BYTES = 512
 _OVERWRITTEN_KEPT = 3
+_change_times = itertools.count(1)
+"""Stands in for the clock of `st_ctime`, of which only the order matters."""
 
 
 def os_error(number: int, *name: str) -> OSError:
@@ -29,17 +32,20 @@ class File:
     def __init__(self, data: bytes = b"") -> None:
         self.data = self.durable = data
         self.version = self._durable_version = 0
+        self.changed_ns = next(_change_times)
         self.synced_size: int | None = None
         self._durable_synced_size: int | None = None
         self._overwritten: deque[bytes] = deque(maxlen=_OVERWRITTEN_KEPT)
 
     def append(self, data: bytes) -> None:
         self.data += data
+        self.changed_ns = next(_change_times)
         self.version += 1
 
     def overwrite(self, data: bytes) -> None:
         self._overwritten.append(self.data)
         self.data = data
+        self.changed_ns = next(_change_times)
         self.version += 1
 
     def sync(self, data: bytes, version: int) -> None:

@@ -67,13 +67,13 @@ def test_a_manifest_that_lists_missing_files_aborts_startup() -> None:
 
 def test_enabling_the_aof_replaces_stale_files() -> None:
     single = started({})
-    single.connect().send(b"SET a old\r\n")
+    single.connect().send(b"SET a old\r\nSAVE\r\n")
     single.restart(appendonly="no")
     raw = single.connect()
-    assert raw.send(b"GET a\r\n") == b"$-1\r\n"
+    assert raw.send(b"GET a\r\n") == b"$3\r\nold\r\n"
     raw.send(b"SET a new\r\nCONFIG SET appendonly yes\r\n", wait_ms=1000)
     names = {"appendonly.aof.2.base.rdb", "appendonly.aof.2.incr.aof", "appendonly.aof.manifest"}
-    assert set(single.disk.contents) == {f"appendonlydir/{name}" for name in names}
+    assert set(single.disk.contents) == {f"appendonlydir/{name}" for name in names} | {"dump.rdb"}
     single.restart(appendonly="yes")
     assert single.connect().send(b"GET a\r\n") == b"$3\r\nnew\r\n"
 

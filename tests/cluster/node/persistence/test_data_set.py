@@ -3,12 +3,6 @@ from __future__ import annotations
 from tests.cluster.node.single import SingleNode
 
 
-def test_the_rdb_file_is_ignored_if_the_aof_is_enabled(single: SingleNode) -> None:
-    single.connect().send(b"SET a 1\r\nSAVE\r\n")
-    single.restart(appendonly="yes")
-    assert single.connect().send(b"GET a\r\n") == b"$-1\r\n"
-
-
 def test_debug_reload_reports_a_corrupt_file() -> None:
     single = SingleNode(enable_debug_command="yes")
     raw = single.connect()

@@ -273,8 +273,8 @@ def test_resetting_the_statistics_hides_no_replay_error(monkeypatch):
     replicate(cluster, replica, primary)
     load = type(replica.node.data_set)._load_aof
 
-    def load_with_error(data_set):
-        yield from load(data_set)
+    def load_with_error(data_set, *args, **named):
+        yield from load(data_set, *args, **named)
         data_set._host.engine.apply([b"INCRBY", b"n", b"x"])
         data_set._host.server.statistics.reset()
 
