@@ -35,10 +35,6 @@ x-node: &node
     - sh
     - -ec
     - |
-      # With appendonly, a node ignores dump.rdb. If the volume has only that file, make it the first AOF.
-      if [ -e dump.rdb ] && [ ! -e appendonly.aof ] && [ ! -e appendonlydir/appendonly.aof.manifest ]; then
-        ln dump.rdb appendonly.aof
-      fi
       name=$$0 port=$$1 published_port=$$2
       shift 2
       exec starling node --dir /data --appendonly yes --shutdown-on-sigterm failover --metrics-port 9121 \

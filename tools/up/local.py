@@ -292,7 +292,7 @@ class LocalCluster:
                 self.wait_until_serving(node_dir)
                 if options:
                     wanted = self._explicit["appendonly"].lower()
-                    appendonly.switch(self.client(node_dir), wanted, self._report)
+                    when_loaded(partial(appendonly.switch, self.client(node_dir), wanted), self._report)
             except AdminError as error:
                 failures[node_dir] = error
         if serving := [node_dir for node_dir in interim if node_dir not in failures]:
