@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.core.server_reports import KeysLoaded, MarksLoaded
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
@@ -451,6 +452,9 @@ class ServerNode:
 
     def data_replaced(self) -> None:
         """Restarts the AOF after a full sync has replaced the dataset."""
+        if self.core is not None and self.core.replication.saved_data == DAMAGED_FILES:
+            # The files may have been edited on purpose, or have later writes than any other copy.
+            self.aof.folder.must_keep = bool(self.aof.folder.manifest.files)
         self.aof_rewriter.restart_after_sync()
         self._update_data_proof()
         self.service.data_replaced()

@@ -16,7 +16,7 @@ from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol import slot_records
-from starling.protocol.data_state import DataEvent
+from starling.protocol.data_state import DataEvent, DataState
 from starling.protocol.error_texts import (
     LINK_FAILED,
     LINK_TIMED_OUT,
@@ -445,6 +445,10 @@ class PrimaryLink:
                 self._link.error = ""
             replication_id, offset = self._replication.id, self._replication.offset + 1
             is_forced = self._link.wants_full_sync or bool(self._main_client_id)
+            # Damaged files may have a valid offset. A failed command instead has its own delay.
+            is_forced |= (
+                self._replication.data.state is DataState.DAMAGED and not self._replication.divergence.error
+            )
             self._link.wants_full_sync = False
             if is_forced or self._replication.divergence.wants_full_sync(self._link.last_io_ms):
                 replication_id, offset = "?", -1

@@ -41,8 +41,8 @@ class AofFolder:
         """The history files that stay for partial resyncs."""
         self.has_released_files = False
         """Whether such a file has become obsolete since the last attempt to delete any."""
-        self.is_unloaded = False
-        """Whether the files may have writes that this node has never loaded."""
+        self.must_keep = False
+        """Whether the files may have writes that memory lacks, so that a new AOF must not delete them."""
         self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
@@ -124,17 +124,17 @@ class AofFolder:
     def next_manifest(self) -> Manifest:
         """Returns the manifest to add a base file to. It omits unloaded files, so they are never deleted."""
         manifest = self.manifest.copy()
-        return replace(manifest, base=None, increments=[]) if self.is_unloaded else manifest
+        return replace(manifest, base=None, increments=[]) if self.must_keep else manifest
 
     def replaced(self, manifest: Manifest) -> None:
         """Called when write_rewritten() has succeeded."""
-        if self.is_unloaded:
+        if self.must_keep:
             self._log(
                 "warning",
-                f"The AOF files that were not loaded are kept, and listed in {self._manifest_path}.kept-N. "
+                f"The previous AOF files are kept, and listed in {self._manifest_path}.kept-N. "
                 "Delete them if you do not need them.",
             )
-        self.manifest, self.is_unloaded = manifest, False
+        self.manifest, self.must_keep = manifest, False
 
     def sync(self) -> None:
         """Fsyncs the directory, as a killed process may not have after a new manifest. Raises OSError."""
@@ -161,7 +161,7 @@ class AofFolder:
                 self.files.rename(temporary, self.path(each.name), durable=False)
             self.size_bytes(each)  # A missing file must not be listed.
             self.sync()
-        if self.is_unloaded:
+        if self.must_keep:
             self.files.write_atomically(kept_name(self.files, self._manifest_path), self.manifest.encode())
         self._write(manifest)
 

@@ -101,7 +101,7 @@ class DataSet:
             host.loading.begin(work, self._aof_loader, ended)
             return
         if not is_proven:
-            self._folder.is_unloaded = bool(self._folder.manifest.files)
+            self._folder.must_keep = bool(self._folder.manifest.files)
             host.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
         host.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), host.rdb, ended)
 

@@ -57,7 +57,7 @@ def describe_aof(aof: AofWriter, pending_bytes: int) -> dict[bytes, bytes]:
         if aof.state == ON:  # The files grow while a child reads them.
             state, size_bytes = b"on", aof.size_bytes + pending_bytes
         else:
-            state, size_bytes = b"unloaded" if folder.is_unloaded else b"off", _size_bytes(folder)
+            state, size_bytes = b"unloaded" if folder.must_keep else b"off", _size_bytes(folder)
         heads = [b"%d:%d" % (len(head), crc32(head)) for head in _aof_heads(folder)]
     except RESOURCE_ERRORS:
         return {}  # An unreadable AOF must not prevent a snapshot.

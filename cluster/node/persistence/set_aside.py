@@ -81,7 +81,7 @@ class DataArchiver:
             if name not in moved:
                 self.world.files.rename(name, f"{folder}/{name}")
         if self.server.options.appenddirname not in self._data_files(""):
-            self.aof.folder.manifest, self.aof.folder.is_unloaded = Manifest(), False
+            self.aof.folder.manifest, self.aof.folder.must_keep = Manifest(), False
         self.log("warning", f"The data files of this removed node are now in the directory {folder}")
 
     def _empty(self) -> None:

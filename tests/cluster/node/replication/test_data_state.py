@@ -2,10 +2,11 @@
 
 import pytest
 
+from starling.protocol.aof_manifest import parse_manifest
 from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.network import SimLink
-from tests.cluster.node.replication.shard import AOF, KEY, Shard
+from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import crash_all, info_fields, is_error, logged, standalone, start_all
 
@@ -133,8 +134,20 @@ def test_a_damaged_aof_never_replaces_an_intact_copy(kind, acks, index, then):
     shard.assert_nothing_lost()
     shard.until(lambda: damaged.node.aof.matches_memory, 5000)
     shard.run(200)
+    kept = parse_manifest(damaged.disk.contents["appendonlydir/appendonly.aof.manifest.kept-1"])
+    assert all(f"appendonlydir/{each.name}" in damaged.disk.contents for each in kept.files)
     shard.restart(damaged)
     assert damaged.core.replication.data.state.is_complete
+
+
+def test_a_replica_whose_damage_was_undone_syncs_again():
+    shard = killed_shard("unsharded", "1")
+    intact = data_files(shard.replica)
+    assert damage_aof(shard.replica, "flip-bit")
+    shard.replica.start()
+    shard.restart(shard.replica, files=intact)
+    start_all([shard.primary, shard.replicas[1]])
+    shard.assert_nothing_lost()
 
 
 def test_an_edited_replica_serves_only_after_a_takeover():
