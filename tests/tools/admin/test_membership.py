@@ -107,6 +107,15 @@ def test_del_node_tolerates_a_node_that_already_forgot_it() -> None:
     assert fake.nodes[4].known == {4}
 
 
+def test_a_refused_del_node_leaves_the_member_known_to_all() -> None:
+    fake = with_replicas()
+    cluster = fake.cluster(1)
+    fake.fail_once[3, "CLUSTER FORGET"] = "TRYAGAIN Slots are being handed over"
+    with pytest.raises(AdminError, match="handed over"):
+        membership.del_node(cluster, cluster.find("127.0.0.1:4"), lambda line: None)
+    assert fake.sent("CLUSTER MEET") == fake.sent("CLUSTER FORGET")[:-1] == [1, 2]
+
+
 def test_a_failover_waits_for_the_new_role() -> None:
     fake = with_replicas()
     membership.failover(fake.client((HOST, 4)), "TAKEOVER")

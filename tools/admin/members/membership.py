@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
@@ -170,10 +171,7 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         report(f"{replica.title} now replicates {primary.title}")
         when_loaded(partial(cluster.client(replica).call, "CLUSTER", "REPLICATE", primary.id), report)
         replica.primary_id = primary.id
-    for other in others:
-        # Retry, because a replica that has just changed primary may still be loading data.
-        forget = partial(_forget, cluster.client(other), member.id)
-        wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
+    _forget_everywhere(cluster, member, others, report)
     save_views(map(cluster.client, others))
     if member.id in cluster.absent:  # Another node may be using its address by now.
         report(f"{member.title} could not be reset; delete its nodes.conf to reuse it as a new node")
@@ -182,6 +180,23 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         when_loaded(partial(cluster.client(member).call, "CLUSTER", "RESET", "SOFT"), report)
     except UnreachableError as error:
         report(f"{member.title} was forgotten but not reset: {error}")
+
+
+def _forget_everywhere(
+    cluster: Cluster, member: Member, others: list[Member], report: Callable[[str], None]
+) -> None:
+    for index, other in enumerate(others):
+        # Retry, because a replica that has just changed primary may still be loading data.
+        forget = partial(_forget, cluster.client(other), member.id)
+        try:
+            wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
+        except ServerError:
+            # The member may be about to get slots. Nodes that ignore it for a minute would be down meanwhile.
+            for each in others[:index] if member.id not in cluster.absent else ():
+                with suppress(AdminError):
+                    bus_port = bus_port_of(cluster.client(member))
+                    cluster.client(each).call("CLUSTER", "MEET", *resolve(member.address), bus_port)
+            raise
 
 
 def require_removable(cluster: Cluster, member: Member) -> None:
