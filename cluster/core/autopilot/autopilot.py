@@ -326,7 +326,9 @@ class Autopilot:
         if not voters.include_replicas or voters.include_me or not self._may_be_attached():
             return False
         machines = [each.machine for each in voters.peers]
-        return me.is_replica or me.machine in machines or len(machines) < self._management.config.shape.size
+        # A node that has just joined knows neither the voters nor the shape.
+        is_short = len(machines) < max(1, self._management.config.shape.size)
+        return me.is_replica or me.machine in machines or is_short
 
     def _may_be_attached(self) -> bool:
         config = self._management.config
