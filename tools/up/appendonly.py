@@ -1,17 +1,18 @@
 """Changes `appendonly` for a node whose own files do not show which of them is newer.
 
-That is so if it has an AOF, and either no snapshot or one from release 1.1 or earlier. `up` knows the
+That is so if it has an AOF, and no snapshot that is known to follow it, as after release 1.1. `up` knows the
 previous setting, so it starts the node with that, and switches it while it runs.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from starling.tools.admin.client import Client
 
 _SAVE_TIMEOUT_S = 3600.0
-_AOF_FIELD = b"starling-aof"
+_AOF_FIELD = re.compile(rb"starling-aof.{1,2}(on|off|outdated) ", re.DOTALL)
 _HEAD_BYTES = 4096
 
 
@@ -28,10 +29,11 @@ def value_at_start(wanted: str, previous: str, rdb: Path, aof_folder: Path) -> s
 
 def _describes_aof(rdb: Path) -> bool:
     with rdb.open("rb") as file:
-        return _AOF_FIELD in file.read(_HEAD_BYTES)
+        return bool(_AOF_FIELD.search(file.read(_HEAD_BYTES)))
 
 
 def switch(client: Client, wanted: str) -> None:
-    """Sets `appendonly`, after a snapshot by which any later start finds the data. Raises AdminError."""
+    """Sets `appendonly`, with a snapshot by which any later start finds the data. Raises AdminError."""
+    client.call("CONFIG", "SET", "appendonly", "yes")
     client.call("SAVE", timeout_s=_SAVE_TIMEOUT_S)
     client.call("CONFIG", "SET", "appendonly", wanted)

@@ -43,6 +43,8 @@ class AofFolder:
         """Whether such a file has become obsolete since the last attempt to delete any."""
         self.must_keep = False
         """Whether the files may have writes that memory lacks, so that a new AOF must not delete them."""
+        self.is_outdated = False
+        """Whether this node has changed its data, or begun a new AOF, since it left the files unloaded."""
         self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
@@ -131,7 +133,7 @@ class AofFolder:
         if self.must_keep:
             self._log(
                 "warning",
-                f"The previous AOF files are kept, and listed in {self._manifest_path}.kept-N. "
+                f"The previous AOF files are kept, and listed in the last {self._manifest_path}.kept-*. "
                 "Delete them if you do not need them.",
             )
         self.manifest, self.must_keep = manifest, False

@@ -61,7 +61,7 @@ class AofRewriter:
         self._dir = self._options.dir
         rdb.is_rewriting = lambda: self.is_running
         rdb.free_disk = aof.backlog.free_disk
-        rdb.describe_aof = lambda: describe_aof(aof, len(server.aof_buffer.pending))
+        rdb.describe_aof = self._describe
         aof.has_child = lambda: rdb.children.is_running
         self._installer = AofInstaller(world, log, aof.folder)
         self._rewrite: _Rewrite | None = None
@@ -351,8 +351,17 @@ class AofRewriter:
 
     # Cron
 
+    def _note_changes(self) -> None:
+        server, aof = self._server, self._aof
+        aof.folder.is_outdated |= bool(server.dirty or server.replication.data_generation or aof.state != OFF)
+
+    def _describe(self) -> dict[bytes, bytes]:
+        self._note_changes()
+        return describe_aof(self._aof, len(self._server.aof_buffer.pending))
+
     def tick(self) -> None:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
+        self._note_changes()  # A child that saves cannot note them for later saves.
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:

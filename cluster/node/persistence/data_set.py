@@ -92,16 +92,17 @@ class DataSet:
             else:
                 self._folder.read_manifest()
             files = DataFiles(self._folder, host.server.options)
-            loads_aof, is_proven = files.choose()
+            loads_aof, has_all = files.choose()
         except (AofFolderError, OSError) as error:
             ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}"))
             return
         if loads_aof:
-            work = self._load_aof(files, is_proven=is_proven) if appendonly else self._convert_aof(files)
+            work = self._load_aof(files, has_all=has_all) if appendonly else self._convert_aof(files)
             host.loading.begin(work, self._aof_loader, ended)
             return
-        if not is_proven:
+        if not has_all:
             self._folder.must_keep = bool(self._folder.manifest.files)
+            self._folder.is_outdated = files.record.is_same and files.record.state == b"outdated"
             host.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
         host.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), host.rdb, ended)
 
@@ -206,7 +207,7 @@ class DataSet:
                 outcome = f"can't be renamed: {error_text(error)}"
         self._host.log("warning", f"{name} was not loaded, may have other data than the AOF, and {outcome}")
 
-    def _load_aof(self, files: DataFiles, *, is_proven: bool) -> Work:
+    def _load_aof(self, files: DataFiles, *, has_all: bool) -> Work:
         host = self._host
         try:
             yield from self._aof_loader.load()
@@ -221,7 +222,7 @@ class DataSet:
             raise LoadError(
                 f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}"
             ) from error
-        if not is_proven and not self._has_reached(_position(files.snapshot.aux)):
+        if not has_all and not self._has_reached(_position(files.snapshot.aux)):
             self._keep_snapshot()
 
     def _has_reached(self, position: Position) -> bool:

@@ -17,6 +17,7 @@ from zlib import crc32
 
 from starling.cluster.node.persistence.aof import ON, AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.rdb import DEFAULT_NAME, NAME_FIELD
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
@@ -26,17 +27,20 @@ from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField
 
 AOF_FIELD: Final = b"starling-aof"
-"""`<state> <base sequence> <total bytes>`, and `<bytes>:<CRC>` for the start of the AOF's first two files."""
-_VALUE: Final = re.compile(rb"(on|off|unloaded) (N) (N)((?: N:N)+)".replace(b"N", rb"\d{1,18}"))
+"""`<state> <base sequence> <total bytes>`, and `<bytes>:<CRC>` for the start of the AOF's first two files.
+
+The AOF was `on`, had been turned `off`, was left `unloaded` at startup, or was also `outdated` by writes.
+"""
+_VALUE: Final = re.compile(rb"(on|off|unloaded|outdated) (N) (N)((?: N:N)+)".replace(b"N", rb"\d{1,18}"))
 _FIELD_OF_1_1: Final = b"starling-supersedes-aof"
 _HEAD_BYTES: Final = 1 << 14
 
 
 class Choice(NamedTuple):
-    """`is_proven` says that the other file is missing, or has nothing that the chosen one lacks."""
+    """`has_all` says that the other file is missing, or has nothing that the chosen one lacks."""
 
     loads_aof: bool
-    is_proven: bool
+    has_all: bool
 
 
 class AofRecord(NamedTuple):
@@ -57,7 +61,8 @@ def describe_aof(aof: AofWriter, pending_bytes: int) -> dict[bytes, bytes]:
         if aof.state == ON:  # The files grow while a child reads them.
             state, size_bytes = b"on", aof.size_bytes + pending_bytes
         else:
-            state, size_bytes = b"unloaded" if folder.must_keep else b"off", _size_bytes(folder)
+            kept = b"outdated" if folder.is_outdated else b"unloaded"
+            state, size_bytes = kept if folder.must_keep else b"off", _size_bytes(folder)
         heads = [b"%d:%d" % (len(head), crc32(head)) for head in _aof_heads(folder)]
     except RESOURCE_ERRORS:
         return {}  # An unreadable AOF must not prevent a snapshot.
@@ -111,32 +116,45 @@ class DataFiles:
     def choose(self) -> Choice:
         options = self._options
         if not self._paths and not self._folder.is_old_style():
-            return Choice(loads_aof=options.appendonly and not self.has_snapshot, is_proven=True)
-        if self.record.is_same and self.record.state != b"on" and self._growth_bytes() <= 0:
-            return Choice(loads_aof=False, is_proven=self.record.state == b"off")
+            return Choice(loads_aof=options.appendonly and not self.has_snapshot, has_all=True)
+        if self.record.is_same and self.record.state in (b"off", b"outdated"):
+            if not self._growth_bytes():
+                return Choice(loads_aof=False, has_all=self._was_in_use())
+            # An operator who frees space empties whole files. Any other change may be meant to undo a write.
+            if self._growth_bytes() < 0 and not all(map(self._files.size_bytes, self._paths)):
+                return Choice(loads_aof=False, has_all=False)
         return self._with_appendonly() if options.appendonly else self._without_appendonly()
 
     def _with_appendonly(self) -> Choice:
         if not self.has_snapshot or self.snapshot.is_empty:
-            return Choice(loads_aof=True, is_proven=True)
+            return Choice(loads_aof=True, has_all=True)
         if self.record.is_same:  # An AOF that has shrunk may have been rolled back on purpose.
-            return Choice(loads_aof=True, is_proven=self._growth_bytes() >= 0)
-        if not self._is_snapshot_put_in() or self._base.data == self.snapshot.data:
-            return Choice(loads_aof=True, is_proven=self._is_aof_later())
-        is_blank = self._is_aof_blank()
-        return Choice(loads_aof=not is_blank, is_proven=is_blank)
+            return Choice(loads_aof=True, has_all=self._was_in_use() and self._growth_bytes() >= 0)
+        if self._is_aof_blank():
+            return Choice(loads_aof=False, has_all=True)
+        is_foreign = self._is_snapshot_put_in() and self._base.data != self.snapshot.data
+        return Choice(loads_aof=True, has_all=self._is_aof_later() and not is_foreign)
 
     def _without_appendonly(self) -> Choice:
-        if any(self._files.size_bytes(path) is None for path in self._paths):
-            return Choice(loads_aof=False, is_proven=False)
+        if not self._is_own_aof() or any(self._files.size_bytes(path) is None for path in self._paths):
+            return Choice(loads_aof=False, has_all=False)
         if not self.has_snapshot:
             # A cache without persistence leaves no trace of its writes since it turned the AOF off.
             is_newer = bool(self._options.save)
         elif self.record.is_same and self._growth_bytes() <= 0:
-            return Choice(loads_aof=False, is_proven=True)
+            return Choice(loads_aof=False, has_all=self._was_in_use() and not self._growth_bytes())
         else:
-            is_newer = self._is_aof_later() and not self._is_snapshot_put_in()
-        return Choice(loads_aof=is_newer, is_proven=is_newer)
+            is_newer = self._is_aof_later() and not (self._is_snapshot_put_in() or self._may_be_backup())
+        return Choice(loads_aof=is_newer, has_all=is_newer)
+
+    def _was_in_use(self) -> bool:
+        """Whether the snapshot's data began with this AOF."""
+        return self.record.is_same and self.record.state in (b"on", b"off")
+
+    def _is_own_aof(self) -> bool:
+        """Another server with its own `dbfilename` may write the AOF in this directory."""
+        name = self._base.aux.get(NAME_FIELD, DEFAULT_NAME.encode()).decode(errors="surrogateescape")
+        return self.record.state in (b"on", b"off") or name == self._options.dbfilename
 
     def _growth_bytes(self) -> int:
         return _size_bytes(self._folder) - self.record.size_bytes
@@ -166,6 +184,11 @@ class DataFiles:
         if self.record.is_same and times_ns[0] // 10**9 > self.snapshot.saved_s:
             return False  # The base file existed before, so the whole directory has been copied.
         return self._files.changed_ns(self._options.dbfilename) > max(times_ns)
+
+    def _may_be_backup(self) -> bool:
+        """Whether a snapshot of another AOF was touched after this one began, as by a restore and a chown."""
+        changed_s = self._files.changed_ns(self._options.dbfilename) // 10**9
+        return not self.record.is_same and 0 < self._base.saved_s < changed_s
 
     def _read_record(self) -> AofRecord:
         """Sequence numbers repeat on other nodes and in a new directory, so the files are compared too. One

@@ -18,6 +18,9 @@ from starling.cluster.store import dump
 from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.rdb.errors import CorruptFile
 
+NAME_FIELD = b"starling-dbfilename"
+"""The auxiliary field with a `dbfilename` other than DEFAULT_NAME. Servers may share a directory."""
+DEFAULT_NAME = "dump.rdb"
 DATABASES_FIELD = b"starling-databases"
 """The auxiliary field with the number of databases that the keys of an unsharded cluster need. A replica with
 fewer then refuses the full sync before it has dropped its own data.
@@ -228,6 +231,8 @@ class RdbPersistence:
             aux |= self._own_aux()
         if is_own_file:
             aux |= self.describe_aof()
+        if self._options.dbfilename != DEFAULT_NAME:
+            aux[NAME_FIELD] = self._options.dbfilename.encode(errors="surrogateescape")
         aux[b"aof-base"] = b"0" if aof_seed is None else b"1"
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version

@@ -167,6 +167,22 @@ def test_restart_waits_for_a_slow_load_and_keeps_data_when_the_aof_is_switched(
     assert call(port, "CONFIG", "GET", "appendonly")[1] == b"no"
 
 
+def test_the_previous_setting_decides_if_the_files_do_not_show_which_is_newer(
+    tmp_path: Path, run: Run
+) -> None:
+    folder, port = tmp_path / "c", free_port(3)
+    up, down = ("up", "--detach", "--dir", folder), ("down", "--dir", folder)
+    run(*up, "--port", port, "--replicas", 0, "--option", "appendonly=yes", "--option", "save=")
+    for count, appendonly in enumerate(("no", "yes"), 1):
+        assert call(port, "INCR", KEY) == count
+        run(*down)
+        if (rdb := folder / str(port) / "dump.rdb").exists():  # Make it a snapshot of release 1.1.
+            rdb.write_bytes(rdb.read_bytes()[:-8].replace(b"starling-aof", b"unknown-name") + bytes(8))
+        run(*up, "--option", f"appendonly={appendonly}")
+        call(port, "CONFIG", "SET", "save", "3600 1")
+    assert call(port, "GET", KEY) == b"2"
+
+
 def test_exported_secrets_are_kept_and_a_ready_cluster_accepts_acknowledged_writes(
     tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -127,7 +127,7 @@ def test_a_cache_does_not_load_the_aof_that_it_turned_off():
     assert single.logged("The AOF was not loaded")
 
 
-@pytest.mark.parametrize("then", ["CONFIG SET appendonly yes", "SAVE"])
+@pytest.mark.parametrize("then", ["CONFIG SET appendonly yes", "SET b 1; SAVE; SAVE"])
 def test_a_backup_that_was_put_back_is_loaded_and_the_aof_is_kept(then):
     single = after("SET a backup; SAVE; SET a later", appendonly="yes", save=SAVES)
     single.disk.contents["dump.rdb"] = single.disk.contents["dump.rdb"]
@@ -159,6 +159,40 @@ def test_a_truncated_aof_is_loaded_and_the_snapshot_is_kept():
     run(single, "SET a bad; SAVE").disk.contents[INCREMENT] = good
     assert loaded(single) == "good"
     assert b"bad" in kept(single)
+
+
+def test_an_aof_that_was_edited_after_it_was_turned_off_is_loaded():
+    single = after("SET a 1; FLUSHALL; CONFIG SET appendonly no; SAVE", appendonly="yes")
+    single.disk.contents[INCREMENT] = single.disk.contents[INCREMENT].removesuffix(
+        b"*1\r\n$8\r\nFLUSHALL\r\n"
+    )
+    assert loaded(single, appendonly="yes") == "1"
+
+
+@pytest.mark.parametrize(("commands", "appendonly"), [("SET a left; BGREWRITEAOF", "no"), ("PING", "yes")])
+def test_a_backup_is_loaded_after_a_chown_of_the_directory(monkeypatch, commands, appendonly):
+    backup = after("SET a backup; SAVE").disk.contents["dump.rdb"]
+    single = after(commands, appendonly="yes")
+    single.simulation.run_for(2000)
+    now_ns = single.world.unix_ms() * 10**6
+    monkeypatch.setattr("starling.tools.sim.nodes.filesystem._change_times", count(now_ns))
+    single.disk.contents.update({"dump.rdb": backup, **single.disk.contents})
+    assert loaded(single, appendonly=appendonly) == "backup"
+
+
+def test_a_start_without_the_aof_can_be_undone():
+    single = after("SET a 1", appendonly="yes")
+    assert loaded(single, appendonly="no", save="") == "$-1"
+    assert loaded(run(single, "SAVE"), appendonly="yes") == "1"
+
+
+@pytest.mark.parametrize(("theirs", "ours"), [("dump.rdb", "b.rdb"), ("a.rdb", "dump.rdb")])
+def test_the_aof_of_another_server_in_the_directory_is_not_loaded(theirs, ours):
+    single = after("SET a theirs", appendonly="yes", dbfilename=theirs)
+    assert loaded(single, appendonly="no", save=SAVES, dbfilename=ours) == "$-1"
+    run(single, "SET a ours; SAVE")
+    single.disk.contents[INCREMENT] *= 2
+    assert loaded(single) == "ours"
 
 
 def test_an_unused_aof_does_not_undo_a_cluster_reset():
