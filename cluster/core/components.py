@@ -304,6 +304,7 @@ class Components:
         )
         self.autopilot.restore(loaded.autopilot)
         self._state.members.restore(loaded.peers)
+        self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)
         self.atomic.restore(loaded.migrations)

@@ -17,9 +17,11 @@ written since the restart.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
 from starling.cluster.core.failover.sync_records import SyncRecords
@@ -69,6 +71,8 @@ class Restart:
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
         self._declined: set[str] = set()
         self._replicas_at_start: set[str] = set()
+        self._long_absent: set[str] = set()
+        """The members that may have been down for any time when this node stopped."""
         self._next_check_ms = 0
         self._next_request_ms = 0
         self._logged = ""
@@ -78,6 +82,11 @@ class Restart:
         """
 
     # The primary
+
+    def restore(self, saved: Iterable[Peer]) -> None:
+        # The first start with damaged files has overwritten the failure flags.
+        is_unknown = self._replication.saved_data == DAMAGED_FILES
+        self._long_absent = {peer.node_id for peer in saved if peer.failing or is_unknown}
 
     def data_loaded(self, loaded: DataReport) -> None:
         if self._me.is_replica or not self._has_slots():
@@ -206,21 +215,35 @@ class Restart:
             best, self.needs_operator = self._best(better), True
             self._log(
                 "warning",
-                f"Replica {best} has newer data but {self._ineligibility_reason(best)}. Not "
+                f"Replica {best} has {self._merit()} but {self._ineligibility_reason(best)}. Not "
                 "serving until CLUSTER FAILOVER TAKEOVER is run on the node whose data is to be kept.",
             )
             return
         self._hand_over(self._members.peers[self._best(eligible)])
+
+    def _merit(self) -> str:
+        return "an intact copy" if self._replication.data.state is DataState.DAMAGED else "newer data"
 
     def _ineligibility_reason(self, node_id: str) -> str:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._members.peers[node_id].no_failover:
             return "cluster-replica-no-failover or replica-priority 0 is set"
         data, loaded = self._data(node_id), self.loaded or NO_DATA
-        if loaded.state is DataState.DAMAGED and data.content < loaded.content:
-            return "no keys, and this node's AOF may have been edited to undo a FLUSHALL"
+        if loaded.state is DataState.DAMAGED:
+            if data.content < loaded.content:
+                return "no keys, and this node's AOF may have been edited to undo a FLUSHALL"
+            if relation(data.position, loaded.position) is not Relation.INCLUDES and not self._is_recent(
+                node_id
+            ):
+                return f"may lack many writes (offset {data.position.offset} of {loaded.position.offset})"
         # A damaged copy gets here only if it is the best one left.
         return "could not apply all of it" if data.state in (DataState.DIVERGED, DataState.TORN) else ""
+
+    def _is_recent(self, node_id: str) -> bool:
+        """Returns whether promoting this replica costs no more writes than any failover."""
+        if self._data(node_id).state < DataState.RESTORED:
+            return False
+        return node_id in self._in_sync_ids() if self._is_strict() else node_id not in self._long_absent
 
     def _drop_expired_reports(self, loaded: DataReport) -> None:
         """Forgets each replica that reported newer data than this restarted primary has, but then went
@@ -289,6 +312,8 @@ class Restart:
         is_unrelated = relation(data.position, loaded.position) is Relation.UNRELATED
         if is_newcomer and is_unrelated and loaded.content is Content.KEYS:
             return False  # Its keys and its offset are those of the shard that it came from.
+        if loaded.state is DataState.DAMAGED and data.state > DataState.DAMAGED:
+            return True  # If it is much older, the operator must choose.
         if self._is_strict() and node_id not in self._in_sync_ids():
             if loaded.is_durable and not self._includes_in_sync_data(data, loaded):
                 return False
@@ -368,7 +393,7 @@ class Restart:
         return RECONNECT_MS if replica.fail_holds() or is_complete else self._timeout_ms()
 
     def _hand_over(self, successor: Peer) -> None:
-        self._log("warning", f"Replica {successor.node_id} has newer data: asking it to take over.")
+        self._log("warning", f"Replica {successor.node_id} has {self._merit()}: asking it to take over.")
         if self._env.now_ms >= self._next_request_ms:
             self._next_request_ms = self._env.now_ms + HAND_OVER_RETRY_MS
             self._in_sync.allow_election_of(successor.node_id)

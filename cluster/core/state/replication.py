@@ -72,6 +72,11 @@ class Replication:
         # One more timeout allows for the time it took to detect the failure.
         return bool(factor) and age_ms > timeout_ms * (factor + 1)
 
+    def is_outdated(self) -> bool:
+        """Returns whether this replica is known to lack more than the latest writes."""
+        is_old = self._me.is_replica and not self._env.settings.write_acks and self.is_too_old()
+        return is_old or (self.has_missed_writes and self.sync_failed)
+
     # Reports
 
     def status_reported(self, status: ReplicationStatus) -> None:

@@ -32,6 +32,7 @@ from starling.cluster.store import dump
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.aof_trailers import SEED_FIELD, Trailer, crc_after
+from starling.protocol.history import up_to
 from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile
@@ -156,6 +157,10 @@ class AofLoader:
         if not is_base and (trailer := read_trailer(self._files, path, self._trailer_end)):
             self.crc = yield from sum_range(self._files, path, position, self._trailer_end, self.crc)
             self.is_damaged, position = crc_after(trailer.checksum) != self.crc, self._trailer_end
+            if self.is_damaged and self.position.offset == trailer.offset:
+                # PINGs after the last write must not make this copy seem newer than an intact one.
+                ancestors = up_to(self.position.ancestors, trailer.data_offset)
+                self.position = Position(self.position.id, trailer.data_offset, ancestors)
         self.crc = yield from sum_commands(self._files, path, position, self.crc, is_base=is_base)
         self._finished_files_bytes += size
         if size:

@@ -89,7 +89,12 @@ class DataProof:
     def _state_of(self, loaded: DataReport, file_state: DataState, saved: SavedData | None) -> DataState:
         position = loaded.position
         is_empty = loaded.content is Content.NOTHING and not position.id
-        if file_state is DataState.DAMAGED or (saved == DAMAGED_FILES and not is_empty):
+        if file_state is DataState.DAMAGED:
+            return file_state
+        if saved == DAMAGED_FILES and not is_empty:
+            self._log(
+                "warning", "The data was found damaged before, and counts so until a full sync or a takeover."
+            )
             return DataState.DAMAGED
         is_reached = saved is not None and relation(position, saved.position) is Relation.INCLUDES
         if saved is not None and saved.is_complete:
@@ -182,9 +187,7 @@ class DataProof:
 
     def _is_unfit(self) -> bool:
         """Returns whether the data has a defect that a restart would hide."""
-        core = self._core
-        is_old = core.me.is_replica and not core.settings.write_acks and core.replication.is_too_old()
-        is_old |= core.replication.has_missed_writes and core.replication.sync_failed
+        is_old = self._core.replication.is_outdated()
         return is_old or self._replication.data.state.is_flawed or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:

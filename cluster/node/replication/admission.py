@@ -104,5 +104,7 @@ def describe_data(server: Server) -> DataReport:
     # its primary's config epoch from nodes.conf, and so passes as no rival.
     source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
     rival_epoch = 0 if source_id == core.me.primary_id else epoch
+    if not state.is_flawed and (core.replication.is_outdated() or core.replication.has_missed_writes):
+        state = min(state, DataState.SUSPECT)
     content = Content.KEYS if slots else content
     return DataReport(position, content, state, is_durable, rival_epoch, primary_epoch)

@@ -153,8 +153,12 @@ class Diagnosis:
 
     def _waiting(self, primary: MemberStatus) -> Problem:
         gone = self._down_replicas(primary)
-        best = self._best([primary, *self._live_replicas(primary)])
-        if gone:
+        live = self._live_replicas(primary)
+        choices = [self._best([primary, *live])]
+        if live and _copy_of(self._reports[primary.id]).state is DataState.DAMAGED:
+            reason = "because its AOF was edited or is damaged; its log says why no replica takes over"
+            choices = [primary, self._best(live)]
+        elif gone:
             reason = f"until it has compared its data with its replicas, but {_are_down(gone)}"
         else:
             reason = (
@@ -164,7 +168,7 @@ class Diagnosis:
         loss = "the writes that only the other nodes of its shard have, even acknowledged ones"
         remedies = (
             *([_start(gone)] if gone else []),
-            self._takeover(best, f"Serve the data of {best.name}", loss),
+            *(self._takeover(each, f"Serve the data of {each.name}", loss) for each in choices),
         )
         text = f"{primary.name} has restarted, and serves no clients {reason}"
         return Problem("waiting-for-replica", _ids([primary, *gone]), text, remedies)

@@ -8,7 +8,15 @@ from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.simulated import crash_all, info_fields, is_error, logged, standalone, start_all
+from tests.cluster.node.simulated import (
+    break_link,
+    crash_all,
+    info_fields,
+    is_error,
+    logged,
+    standalone,
+    start_all,
+)
 
 pytestmark = pytest.mark.slow
 SMALL_BACKLOG = {"appendonly": "yes", "repl_backlog_size": "16kb"}
@@ -148,6 +156,29 @@ def test_a_replica_whose_damage_was_undone_syncs_again():
     shard.restart(shard.replica, files=intact)
     start_all([shard.primary, shard.replicas[1]])
     shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize(("replica_is", "writes"), [("down", 3), ("cut off", 3), ("down", 0)])
+def test_a_damaged_primary_waits_for_the_operator_if_the_intact_copy_is_much_older(replica_is, writes):
+    shard = Shard(1, **AOF, cluster_node_timeout="1000", repl_ping_replica_period="1")
+    primary, replica = shard.hosts
+    shard.write()
+    shard.run(1200)
+    replica.crash() if replica_is == "down" else break_link(replica)
+    shard.run(3000)
+    shard.write(writes)
+    shard.send(primary.host, "SHUTDOWN")
+    shard.until(lambda: not primary.world.alive, 15_000)
+    assert damage_aof(primary, "flip-bit")
+    replica.start() if replica_is == "down" else replica.call("CONFIG", "SET", "masterauth", "")
+    primary.start()
+    if not writes:
+        shard.assert_nothing_lost()
+        return
+    shard.until(lambda: logged(primary, "has an intact copy but may lack many writes"), 5000)
+    assert primary.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    shard.settle()
+    assert len(shard.held_by(replica)) == 6
 
 
 def test_an_edited_replica_serves_only_after_a_takeover():
