@@ -36,7 +36,7 @@ class CommandDispatch:
     def execute(self, command: admin.AdminCommand) -> str:
         if self._slot_map.own_migrations:
             admission.check_command(self._members, self._slot_map, command)
-        if self._identity.used_at and isinstance(command, _NEED_THE_ID):
+        if self._identity.holder_address and isinstance(command, _NEED_THE_ID):
             raise admin.CommandRefused(f"ERR {self._identity.refusal}")
         if self._env.settings.unsharded:
             unsharded.check_command(self._members, self._voters, command)

@@ -340,10 +340,10 @@ class Components:
 
     def reset(self, command: Reset) -> None:
         was_replica, old_id = self._state.members.me.is_replica, self._state.members.me.node_id
-        self.membership.reset(replace(command, hard=True) if self._state.identity.used_at else command)
+        self.membership.reset(replace(command, hard=True) if self._state.identity.holder_address else command)
         self._state.replication.disown_files()
         if self._state.members.me.node_id != old_id:
-            self.id_check.end()
+            self.id_check.end(is_confirmed=True)
             self.records.reset()
             self._state.replication.keep_in_sync(())
         self.agreement.reset()
@@ -414,6 +414,7 @@ class Components:
         self.suspicion.came_back(peer)
 
     def _acked(self, peer: Peer, message: bus.Ack) -> None:
+        self._state.identity.confirm()
         self.agreement.counts(peer, message.voters_version)
         self.health.answered(peer.node_id, message.number, message.stale)
         self.candidate.note_voted_out(peer, message.voted_out)

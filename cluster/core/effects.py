@@ -82,7 +82,7 @@ class ServingChanged:
 
 @value
 class IdentityChanged:
-    """This process now holds its node id and may replicate, or has lost it and must stop."""
+    """This process is confirmed to hold its node id and may replicate, or has lost it and must stop."""
 
 
 @value

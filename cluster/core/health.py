@@ -88,7 +88,7 @@ class Health:
 
     def update(self) -> None:
         """Recomputes the cluster state (ok or fail) and the slots that we serve, after every event."""
-        ok = self._is_covered() and not self._identity.used_at
+        ok = self._is_covered() and not self._identity.holder_address
         if self._restarting and self._me.is_replica:
             # It has stepped down, and must not wait when it wins an election later.
             self._needs_confirmation = False

@@ -56,7 +56,7 @@ class MessageDispatch:
         match message:
             case IdStatus():
                 self._to.id_check.receive_status(source, message)
-            case _ if self._identity.used_at or message.sender == self._members.me.node_id:
+            case _ if self._identity.holder_address or message.sender == self._members.me.node_id:
                 pass
             case IdCheck():
                 self._to.witness.receive_check(source, message)

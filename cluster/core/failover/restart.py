@@ -195,7 +195,7 @@ class Restart:
 
     def _decide(self, loaded: DataReport) -> None:
         self.needs_operator = False
-        if self._identity.used_at:
+        if self._identity.holder_address:
             return
         self._drop_expired_reports(loaded)
         better = self._better_replicas(loaded)

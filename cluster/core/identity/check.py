@@ -6,7 +6,8 @@ member (witness.py) replies both to it and to the address that it knows:
 
 - If that second reply arrives here, this is an ordinary restart, and the node joins.
 - If another process gets it, that one objects, and this one stays out for as long as it does.
-- If nobody objects for one probe period, the member has moved or is gone, and the node joins.
+- If nobody objects for one probe period, the member has moved or is gone, and the node joins. It keeps asking
+  until an answer reaches it, because a clone announces the address of a member that may only be stalled.
 
 A partition or a hang can still let a second process join. The members then notify the first, which stays out
 in turn. Either way, a process that has been out treats its data as old (old_copy.py).
@@ -78,12 +79,14 @@ class IdentityCheck:
         """Whether the outcome is near, so that this node need not begin to suspect the members. If none of
         them answers, the other timers must run, because they find members that have moved.
         """
-        if self._identity.is_held or self._identity.used_at or not self._members.others:
+        if self._identity.is_held or self._identity.holder_address or not self._members.others:
             return False
         return self._rounds <= 1 or (bool(self._answers) and self._rounds * ROUND_MS <= self._objection_ms)
 
     def deadline_ms(self) -> int | None:
-        if self._identity.is_held or not (self._members.others or self._outbox.contacts or self._is_answered):
+        if self._identity.is_confirmed or not (
+            self._members.others or self._outbox.contacts or self._is_answered
+        ):
             return None
         return min(self._round_ms, self._join_ms or self._round_ms)
 
@@ -92,7 +95,7 @@ class IdentityCheck:
         if due_ms is None or self._env.now_ms < due_ms:
             return
         self._wait_ms -= ROUND_MS * self._is_answered
-        if self._join_ms is not None or self._wait_ms <= 0:
+        if not self._identity.is_held and (self._join_ms is not None or self._wait_ms <= 0):
             self._join()
         else:
             self._ask_round()
@@ -101,6 +104,12 @@ class IdentityCheck:
         members, rng = self._members, self._env.rng
         self._run = self._run or rng.randrange(1, 1 << 63)
         self._rounds, self._round_ms = self._rounds + 1, self._env.now_ms + ROUND_MS
+        if self._identity.is_held:
+            self._round_ms = self._env.now_ms + self._objection_ms
+        elif self._rounds * ROUND_MS == RESTART_MS and not self._answers:
+            self._outbox.trace(
+                "notice", "No member has answered the check of this node's id yet. Waiting for one."
+            )
         contacts, reporter, self._reporter = self._outbox.take_contacts(), self._reporter, None
         if reporter is not None:
             self._ask(Address(reporter.host, reporter.bus_port))
@@ -112,7 +121,7 @@ class IdentityCheck:
         peers = list(filter(None, map(members.get, sorted(ids))))
         self._awaited = {peer.node_id for peer in peers}
         # Earlier releases do not answer a node that has moved, so their silence must count as consent.
-        self._is_answered = not self._identity.members_have_check()
+        self._is_answered = not (self._identity.is_held or self._identity.members_have_check())
         if self._is_answered and self._rounds == 1 and peers:
             return  # Release 0.2 would log the check as a bad frame, so see first who supports it.
         addresses = (Address(peer.host, peer.bus_port) for peer in peers)
@@ -123,7 +132,7 @@ class IdentityCheck:
         check = IdCheck(*self._outbox.header(), self._run, self._me.host, self._me.bus_port)
         self._outbox.send(address, check, reliable=True)
         # The keys for datagrams belong to a node id, so two processes would keep replacing each other's.
-        if not self._identity.used_at:
+        if not self._identity.holder_address:
             self._outbox.send(address, check)
 
     def capabilities_answered(self, peer: Peer) -> None:
@@ -143,9 +152,11 @@ class IdentityCheck:
             if status.member is not None and self._members.get(status.sender) is not None:
                 self.yield_to(status.member)
         elif status.run != self._run:
-            if status.finding is Finding.AT_ADDRESS and not self._identity.used_at:
+            if status.finding is Finding.AT_ADDRESS and not self._identity.holder_address:
                 self._object(source, status)
-        elif not self._identity.is_held:
+        elif not (
+            self._identity.is_confirmed if status.finding is Finding.IN_USE else self._identity.is_held
+        ):
             self._receive_answer(status)
 
     def _object(self, source: Address, status: IdStatus) -> None:
@@ -182,7 +193,7 @@ class IdentityCheck:
 
     def _note_answer(self, node_id: str, *, is_ours: bool) -> None:
         self._awaited.discard(node_id)
-        if is_ours and not self._identity.used_at:
+        if is_ours and not self._identity.holder_address:
             self._join_ms = self._join_ms or self._env.now_ms + GATHER_MS
         if self._join_ms is not None and not self._awaited:
             self._join()
@@ -198,31 +209,33 @@ class IdentityCheck:
     def _stay_out(self, holder: MemberFact, wait_ms: int) -> None:
         self._wait_ms, self._join_ms, self._is_answered = wait_ms, None, False
         address = f"{holder.host}:{holder.port or holder.tls_port}"
-        if address != self._identity.used_at:
+        if address != self._identity.holder_address:
             self._outbox.trace(
                 "warning",
                 f"Another process has this node's id {self._me.node_id} at {address}, so one of the two runs "
                 "on a copy of the other's directory. Staying out of the cluster until that process is gone. "
                 "To add a node, start it in an empty directory.",
             )
-            self._identity.set_used_at(address)
+            self._identity.yield_to(address)
             self._old_copy.doubt_data()
 
     def _join(self) -> None:
         answers = list(self._answers.values())
-        is_old = bool(self._identity.used_at) or any(map(self._old_copy.is_shown_by, answers))
+        is_old = bool(self._identity.holder_address) or any(map(self._old_copy.is_shown_by, answers))
         if is_old:
             # Go beyond the numbers that the other process has reserved, and avoid a tie with a third.
             above = self._known_incarnation + INCARNATIONS_AHEAD + self._env.rng.randrange(INCARNATIONS_AHEAD)
             self._announcer.raise_incarnation(min(above, COUNTER_MAX - INCARNATIONS_AHEAD))
             if self._members.others:
-                self._old_copy.catch_up(answers)
-        self.end()
+                self._old_copy.adopt(answers)
+        self.end(is_confirmed=self._join_ms is not None)
         self._joined(is_old)
 
-    def end(self) -> None:
+    def end(self, *, is_confirmed: bool) -> None:
         """Also called when this node takes a new id, which needs no check."""
         self._answers.clear()
         self._join_ms, self._known_incarnation = None, 0
-        if not self._identity.is_held:
-            self._identity.set_used_at("")
+        self._round_ms = self._env.now_ms + ROUND_MS
+        self._identity.hold()
+        if is_confirmed:
+            self._identity.confirm()

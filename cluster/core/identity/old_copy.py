@@ -81,9 +81,9 @@ class OldCopy:
             self._replication.begin_comparing(self._replication.data.state)
             self._outbox.emit(DataDoubted(self._replication.data.state))
 
-    def catch_up(self, answers: Collection[IdStatus]) -> None:
+    def adopt(self, answers: Collection[IdStatus]) -> None:
         self._outbox.trace(
-            "warning", "The members know a later state of this node: its files are an old copy."
+            "warning", "Another process has had this node's id since, so its files may be an old copy."
         )
         self._epochs.see(max((each.epoch for each in answers), default=0))
         self._epochs.record_vote(self._epochs.current)  # The forgotten votes must not be cast again.

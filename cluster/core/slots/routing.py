@@ -84,7 +84,7 @@ class Router:
 
     def _when_down(self, writes: bool, pubsub: bool) -> str | None:
         settings = self._env.settings
-        if self._identity.used_at:
+        if self._identity.holder_address:
             return f"CLUSTERDOWN {self._identity.refusal}"
         if pubsub:
             return None if settings.allow_pubsub_when_down else DOWN

@@ -14,8 +14,12 @@ class Identity:
     def __init__(self, outbox: Outbox, members: Members) -> None:
         self._outbox = outbox
         self._members = members
-        self.used_at = ""
+        self.holder_address = ""
         """The client address of the process that has this node's id instead, or ""."""
+        self.is_confirmed = True
+        """Whether a member's answer has reached this process at the id's address. Until then it does not
+        replicate, because its acks would count for whichever process is there.
+        """
         self._members_had_check = False
 
     @property
@@ -24,10 +28,10 @@ class Identity:
 
     @property
     def refusal(self) -> str:
-        return f"This node stays out of the cluster, because the process at {self.used_at} has its node id"
+        return f"This node stays out of the cluster: the process at {self.holder_address} has its node id"
 
     def restore(self, *, members_have_check: bool) -> None:
-        self._members_had_check = members_have_check
+        self._members_had_check, self.is_confirmed = members_have_check, False
         self._outbox.mute(is_muted=True)
 
     def members_have_check(self) -> bool:
@@ -37,9 +41,18 @@ class Identity:
             return self._members_had_check and bool(self._members.others)
         return all(peer.supports(Capability.ID_CHECK) for peer in known)
 
-    def set_used_at(self, address: str) -> None:
-        """Leaves the id to the process at `address`, or holds it if that is ""."""
-        self.used_at = address
-        self._outbox.mute(is_muted=bool(address))
+    def yield_to(self, address: str) -> None:
+        self.holder_address, self.is_confirmed = address, False
+        self._outbox.mute(is_muted=True)
         self._outbox.emit(IdentityChanged())
         self._outbox.emit(ServingChanged())
+
+    def hold(self) -> None:
+        self.holder_address = ""
+        self._outbox.mute(is_muted=False)
+        self._outbox.emit(ServingChanged())
+
+    def confirm(self) -> None:
+        if not self.is_confirmed:
+            self.is_confirmed = True
+            self._outbox.emit(IdentityChanged())

@@ -111,7 +111,7 @@ class NodeInfo:
                 lags["cluster_node_health"] = self.core.me.health.label
                 lags["cluster_data_state"] = self.core.replication.data.state.label
                 lags |= self._unstored_fields()
-            if self.core is not None and self.core.identity.used_at:
+            if self.core is not None and self.core.identity.holder_address:
                 lags["cluster_node_id_in_use"] = 1
             if sickness := self.clients.server.sickness:
                 lags["cluster_node_sickness"] = " ".join(sickness.split())

@@ -17,8 +17,8 @@ def why_not_ready(server: Server) -> str:
     core, replication = server.core, server.replication
     if server.loading:
         return "it is loading its data"
-    if core is not None and core.identity.used_at:
-        return f"the process at {core.identity.used_at} has its node id"
+    if core is not None and core.identity.holder_address:
+        return f"the process at {core.identity.holder_address} has its node id"
     if core is not None and server.sickness and _has_substitute(server, core):
         return f"it is sick: {server.sickness}"
     if core is not None and (reason := core.discovery.reason):

@@ -107,8 +107,8 @@ class ReplicaLinks:
         connection that was in sync, and affects only the log message.
         """
         core = self._host.server.core
-        if core is not None and not core.identity.is_held:
-            self._disconnect_primary()  # The primary would take our acks for those of the other process.
+        if core is not None and not core.identity.is_confirmed:
+            self._disconnect_primary()
             return
         self._primary_connection = PrimaryConnection(
             self._host,

@@ -46,6 +46,7 @@ def make_core(
 
 def skip_id_check(core: Core) -> None:
     core._components.id_check._join()
+    core.identity.confirm()
     core._settle()
 
 

@@ -111,7 +111,7 @@ def test_an_old_copy_of_the_primary_yields_to_its_replica(kind, acks, failovers,
     copy = lost if where == "in place" else start_copy(shard, lost, files)
     shard.until(lambda: copy.node.replication.link_up, 20_000)
     await_all_writes(shard, copy)
-    assert logged(copy, "its files are an old copy")
+    assert logged(copy, "its files may be an old copy")
     shard.write()
 
 
@@ -137,7 +137,7 @@ def test_a_waiting_copy_lets_the_node_restart_and_joins_once_it_is_gone():
     shard.isolate(copy)
     shard.run(4000)
     shard.network.heal()
-    shard.until(lambda: copy.core.identity.used_at, 5000)
+    shard.until(lambda: copy.core.identity.holder_address, 5000)
     shard.write()
     shard.primary.crash()
     shard.run(3000)
@@ -161,12 +161,30 @@ def test_a_node_whose_id_was_taken_stays_out_until_the_copy_is_gone(kind, acks, 
     shard.until(lambda: shard.replica.node.replication.offset == copy.node.replication.offset, 5000)
     shard.written.append(b"3")
     original.world.resume() if fault == "hang" else shard.network.heal()
-    shard.until(lambda: original.core.identity.used_at, 5000)
+    shard.until(lambda: original.core.identity.holder_address, 5000)
     assert is_down(original.call("RPUSH", KEY, "lost"))
     shard.run(100)
     copy.crash()
     await_all_writes(shard, original)
     shard.write()
+
+
+@pytest.mark.ci_cases(3)
+@pytest.mark.parametrize("where", ["same announce-ip", "clone"])
+@pytest.mark.parametrize("role", ["primary", "replica"])
+@pytest.mark.parametrize("stall_ms", [2000, 1100, 1400])
+def test_one_process_is_left_after_a_clone_has_started_during_a_stall(where, role, stall_ms):
+    shard = start("one shard", "0", cluster_node_timeout="4000")
+    original = getattr(shard, role)
+    original.world.pause()
+    copy = start_copy(shard, original, original.copy_directory(), where)
+    shard.run(stall_ms)
+    original.world.resume()
+    shard.run(4000)
+    assert stays_out(copy) != stays_out(original)
+    assert sum(each.call("SET", "k", "v") == b"OK" for each in shard.hosts) == 1
+    assert sum(each.node.replication.link_up for each in shard.hosts) == 1
+    assert where == "clone" or not logged(copy, "Connecting to MASTER")
 
 
 def test_a_replaced_primary_steps_down_although_the_members_have_a_wrong_address_for_it():
