@@ -120,7 +120,7 @@ class CommandDispatch:
         if revives and me.owned:
             self._to.config_epoch.take_next()
             self._to.announcer.claim()
-        if self._replication.is_comparing_data and not me.is_replica:
+        if self._to.restart.may_yield:
             self._to.restart.keep_loaded_data()
         elif not (revives and me.owned):
             self._to.manual.start("TAKEOVER")

@@ -168,6 +168,12 @@ class Restart:
         if replication.is_comparing_data:
             self._decide(self.loaded)
 
+    @property
+    def may_yield(self) -> bool:
+        """Whether this primary is comparing its data, or will once a late replica reports."""
+        has_late_replica = self.loaded is not None and bool(self._replicas_at_start - self._reports.keys())
+        return not self._me.is_replica and (self._replication.is_comparing_data or has_late_replica)
+
     def keep_loaded_data(self) -> None:
         """Makes this restarted primary serve the data that it loaded, without waiting to learn whether a
         replica has newer data. CLUSTER FAILOVER TAKEOVER on the primary triggers this.

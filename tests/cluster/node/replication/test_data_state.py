@@ -193,6 +193,18 @@ def test_an_edited_replica_serves_only_after_a_takeover():
     shard.assert_nothing_lost()
 
 
+@pytest.mark.parametrize("edit", ["delete-command", "cut-end"])
+def test_a_takeover_keeps_an_edit_although_the_primary_has_stopped_waiting(edit):
+    shard = killed_shard("sharded", "0")
+    assert damage_aof(shard.primary, edit)
+    shard.written.pop()
+    shard.primary.start()
+    shard.settle()
+    assert shard.primary.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    start_all(shard.replicas)
+    shard.assert_nothing_lost()
+
+
 def test_a_shard_whose_copies_are_all_damaged_returns_by_itself():
     shard = killed_shard("unsharded", "1")
     assert all(damage_aof(each, "delete-command") for each in shard.hosts)
