@@ -18,7 +18,14 @@ from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Content
 
-_NEED_THE_ID = admin.Meet, admin.Replicate, admin.FailoverCommand, admin.BumpEpoch, admin.AddSlots
+_NEED_THE_ID = (
+    admin.Meet,
+    admin.Reset,
+    admin.Replicate,
+    admin.FailoverCommand,
+    admin.BumpEpoch,
+    admin.AddSlots,
+)
 
 
 @dataclass(eq=False, repr=False)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from starling.cluster.core import nodes_format
 from starling.cluster.core.admin_commands import (
     Reset,
@@ -271,13 +269,15 @@ class Components:
 
     def tick(self) -> None:
         self.id_check.tick()
-        for tick in (self.capabilities.tick,) if self.id_check.pauses_timers else self._ticks:
+        for tick in (
+            (self.capabilities.tick, self.discovery.tick) if self.id_check.pauses_timers else self._ticks
+        ):
             tick()
 
     def deadlines_ms(self) -> list[int]:
         deadlines = self._deadlines
         if self.id_check.pauses_timers:
-            deadlines = self.id_check.deadline_ms, self.capabilities.deadline_ms
+            deadlines = self.id_check.deadline_ms, self.capabilities.deadline_ms, self.discovery.deadline_ms
         return [due_ms for deadline_ms in deadlines if (due_ms := deadline_ms()) is not None]
 
     def update(self) -> None:
@@ -291,6 +291,7 @@ class Components:
         self.shared.update()
         self.health.update()
         self.gossip.flush()
+        self.id_check.update()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
         self._state.identity.restore(members_have_check=loaded.members_have_check)
@@ -327,6 +328,8 @@ class Components:
         self.gossip.clear()
         self.announcer.claim()
         self.prober.start_over()
+        self.membership.restart_handshakes()
+        self.discovery.joined()
         self.restart.joined()
         self.anti_entropy.was_away()
         if is_old:
@@ -340,7 +343,7 @@ class Components:
 
     def reset(self, command: Reset) -> None:
         was_replica, old_id = self._state.members.me.is_replica, self._state.members.me.node_id
-        self.membership.reset(replace(command, hard=True) if self._state.identity.holder_address else command)
+        self.membership.reset(command)
         self._state.replication.disown_files()
         if self._state.members.me.node_id != old_id:
             self.id_check.end(is_confirmed=True)

@@ -56,8 +56,10 @@ class MessageDispatch:
         match message:
             case IdStatus():
                 self._to.id_check.receive_status(source, message)
-            case _ if self._identity.holder_address or message.sender == self._members.me.node_id:
+            case _ if self._identity.holder_address:
                 pass
+            case IdCheck() if message.sender == self._members.me.node_id:
+                self._to.id_check.receive_own_check(source, message)
             case IdCheck():
                 self._to.witness.receive_check(source, message)
             case IdInUse():

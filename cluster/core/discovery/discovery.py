@@ -117,6 +117,9 @@ class Discovery:
         self._founding.clear()
         self._round_ms, self._reason, self._notifier = self._env.now_ms, "", None
 
+    def joined(self) -> None:
+        self._round_ms = self._env.now_ms
+
     def settings_changed(self) -> None:
         self._seeds.read_directive()
 
@@ -202,7 +205,11 @@ class Discovery:
             # Its members may run a release that rejects Hello, so the seeds are only the last resort.
             return not self._voters.can_reach_majority()
         live = (node_id for node_id in self._members.ids if node_id not in self._members.failing)
-        return not self._slot_map.is_ok or self._me.node_id in islice(live, len(self._seeds) + 1)
+        return (
+            self._outbox.is_muted
+            or not self._slot_map.is_ok
+            or self._me.node_id in islice(live, len(self._seeds) + 1)
+        )
 
     def _greet(self, address: Address, seed: str) -> None:
         me, settings = self._me, self._settings

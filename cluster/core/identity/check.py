@@ -35,9 +35,9 @@ RECHECK_MS = 2000
 RESTART_MS = 5000
 """A process that has objected must be silent for the node timeout and this long, so that it can restart."""
 GATHER_MS = 100
-"""After an ordinary restart, how long to wait for further members, which may know that our files are old."""
+"""After an ordinary restart, how long to wait for the seeds and for further members."""
 WITNESSES = 3
-ANSWERS_MAX = 64
+ANSWERS_MAX = ASKED_MAX = 128
 
 
 @dataclass(eq=False, repr=False)
@@ -67,6 +67,8 @@ class IdentityCheck:
         self._reporter: Peer | None = None
         """The member that has passed on an objection in this round."""
         self._awaited: set[str] = set()
+        self._asked: set[Address] | None = None
+        """The addresses asked in this round, or None if it is not to ask any contact."""
         self._answers: dict[str, IdStatus] = {}
 
     @property
@@ -90,6 +92,15 @@ class IdentityCheck:
             return None
         return min(self._round_ms, self._join_ms or self._round_ms)
 
+    def update(self) -> None:
+        """Asks wherever this node would have sent a message, such as at its seeds. That finds members which
+        have moved, and the original cluster if all directories were copied.
+        """
+        if self._asked is not None and len(self._asked) < ASKED_MAX:
+            for address in self._outbox.contacts:
+                if address not in self._asked:
+                    self._ask(address)
+
     def tick(self) -> None:
         due_ms = self.deadline_ms()
         if due_ms is None or self._env.now_ms < due_ms:
@@ -110,7 +121,7 @@ class IdentityCheck:
             self._outbox.trace(
                 "notice", "No member has answered the check of this node's id yet. Waiting for one."
             )
-        contacts, reporter, self._reporter = self._outbox.take_contacts(), self._reporter, None
+        reporter, self._reporter, self._asked = self._reporter, None, None
         if reporter is not None:
             self._ask(Address(reporter.host, reporter.bus_port))
             return
@@ -122,13 +133,15 @@ class IdentityCheck:
         self._awaited = {peer.node_id for peer in peers}
         # Earlier releases do not answer a node that has moved, so their silence must count as consent.
         self._is_answered = not (self._identity.is_held or self._identity.members_have_check())
-        if self._is_answered and self._rounds == 1 and peers:
+        if self._is_answered and self._rounds == 1 and peers and not self._management.cluster_id:
             return  # Release 0.2 would log the check as a bad frame, so see first who supports it.
-        addresses = (Address(peer.host, peer.bus_port) for peer in peers)
-        for address in dict.fromkeys((*addresses, *contacts)):
-            self._ask(address)
+        self._asked = set()
+        for peer in peers:
+            self._ask(Address(peer.host, peer.bus_port))
 
     def _ask(self, address: Address) -> None:
+        if self._asked is not None:
+            self._asked.add(address)
         check = IdCheck(*self._outbox.header(), self._run, self._me.host, self._me.bus_port)
         self._outbox.send(address, check, reliable=True)
         # The keys for datagrams belong to a node id, so two processes would keep replacing each other's.
@@ -139,7 +152,7 @@ class IdentityCheck:
         """Every release sends that answer to the member's address, so this process must be there."""
         if peer.lacks(Capability.ID_CHECK):
             self._note_answer(peer.node_id, is_ours=True)
-        elif self._is_answered and peer.node_id in self._awaited:
+        elif self._asked is None and peer.node_id in self._awaited:
             self._ask(Address(peer.host, peer.bus_port))
 
     def receive_status(self, source: Address, status: IdStatus) -> None:
@@ -158,6 +171,13 @@ class IdentityCheck:
             self._identity.is_confirmed if status.finding is Finding.IN_USE else self._identity.is_held
         ):
             self._receive_answer(status)
+
+    def receive_own_check(self, source: Address, check: IdCheck) -> None:
+        """Objects directly, because this node may be the only seed that a copied cluster asks."""
+        if check.run != self._run and self._identity.is_confirmed and self._members.others:
+            me = self._me.member_fact()
+            status = IdStatus(*self._outbox.header(), check.run, me.node_id, Finding.IN_USE, me)
+            self._outbox.send(source, status, reliable=source.by_link)
 
     def _object(self, source: Address, status: IdStatus) -> None:
         if status.run != self._rival_run:
@@ -195,7 +215,7 @@ class IdentityCheck:
         self._awaited.discard(node_id)
         if is_ours and not self._identity.holder_address:
             self._join_ms = self._join_ms or self._env.now_ms + GATHER_MS
-        if self._join_ms is not None and not self._awaited:
+        if self._join_ms is not None and not (self._awaited or self._env.settings.seeds):
             self._join()
 
     def yield_to(self, fact: MemberFact) -> bool:

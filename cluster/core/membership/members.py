@@ -152,6 +152,11 @@ class Membership:
         self._members.add(peer)
         self._next_meet_ms = self._env.now_ms
 
+    def restart_handshakes(self) -> None:
+        for peer in self._members.peers.values():
+            if peer.handshake:
+                peer.handshake_since_ms = self._next_meet_ms = self._env.now_ms
+
     @staticmethod
     def _is_at(peer: Peer, host: str, command: MeetCommand) -> bool:
         return peer.host == host and peer.port == command.port and peer.bus_port == command.bus_port

@@ -20,7 +20,7 @@ A reshard changes the view thousands of times.
 """
 SAVE_MAX_MS = 30_000
 """A disk that has hung for longer does not extend timeouts any further."""
-CONTACTS_MAX = 32
+CONTACTS_MAX = 64
 
 
 def needs_id(message: Message) -> bool:
@@ -49,7 +49,7 @@ class Outbox:
         self.is_muted = False
         """Whether messages are dropped because this process does not hold its node id (identity.py)."""
         self.contacts: dict[Address, None] = {}
-        """The addresses of the dropped messages, at which members may be found."""
+        """The addresses of the latest dropped messages, at which members may be found."""
         self.is_durable = True
         """After save_in_background(), this is False from a durable change until the server's ConfigSaved."""
         self.save_ms = 0
@@ -92,10 +92,8 @@ class Outbox:
 
     def note_contact(self, address: Address) -> None:
         self.contacts[Address(address.host, address.port)] = None
-
-    def take_contacts(self) -> list[Address]:
-        contacts, self.contacts = list(self.contacts), {}
-        return self._env.rng.sample(contacts, min(CONTACTS_MAX, len(contacts)))
+        if len(self.contacts) > CONTACTS_MAX:
+            del self.contacts[next(iter(self.contacts))]
 
     def send_claim(self, to: Peer, claimant: Peer) -> None:
         """Sends a member's role, config epoch and slots directly, instead of waiting for gossip."""

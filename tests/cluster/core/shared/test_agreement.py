@@ -8,6 +8,7 @@ import pytest
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.shared_content import SIZE_MAX, TOO_LARGE
+from starling.cluster.core.identity.check import GATHER_MS
 from starling.protocol.gossip.autopilot_messages import Poll, TermRequest
 from starling.protocol.gossip.autopilot_state import NO_STAMP
 from starling.protocol.gossip.capabilities import Capability
@@ -47,7 +48,7 @@ def test_a_node_that_was_down_or_wiped_is_current_only_with_the_change(any_clust
     crash(cluster.alive())
     cluster.drops = lambda _, message: isinstance(message, TermRequest)  # No coordinator is needed.
     cluster.start(*cluster.hosts)
-    cluster.until(lambda: is_current(late), 100)
+    cluster.until(lambda: is_current(late), GATHER_MS + 100)
     assert held(late, b"a") == b"1"
     late.crash()
     late.disk = SimDisk()

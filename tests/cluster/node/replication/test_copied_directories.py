@@ -187,6 +187,35 @@ def test_one_process_is_left_after_a_clone_has_started_during_a_stall(where, rol
     assert where == "clone" or not logged(copy, "Connecting to MASTER")
 
 
+@pytest.mark.parametrize("seeds", [{}, {"cluster_seeds": f"10.0.0.1:{PORT}"}], ids=["three seeds", "one"])
+def test_a_copy_of_all_nodes_with_edited_addresses_leaves_the_cluster_alone(seeds):
+    shard = start("unsharded", "0", **seeds)
+    originals = list(shard.hosts)
+    for each in originals:
+        files, host = each.copy_directory(), each.host.replace("10.0.0.", "10.0.1.")
+        files["nodes.conf"] = files["nodes.conf"].replace(b"10.0.0.", b"10.0.1.")
+        shard.start_copy(files, host, cluster_announce_ip=host)
+    shard.run(10_000)
+    assert [stays_out(each) for each in shard.hosts] == [False] * 3 + [True] * 3
+    shard.write()
+
+
+@pytest.mark.parametrize("by", ["seeds", "MEET"])
+def test_nodes_that_have_all_moved_find_each_other_within_two_probe_periods(by):
+    shard = start("unsharded" if by == "seeds" else "sharded", "0", cluster_node_timeout="2000")
+    crash_all(shard.hosts)
+    for each in shard.hosts:
+        each.host = each.host.replace("10.0.0.", "10.0.1.")
+        each.settings |= {"cluster_seeds": f"10.0.1.1:{PORT}"} if by == "seeds" else {}
+        each.settings["cluster_announce_ip"] = each.host
+        each.start()
+    for each in shard.hosts[1:] if by == "MEET" else ():
+        shard.hosts[0].call("CLUSTER", "MEET", each.host, str(PORT))
+    peers = shard.hosts[0].core.peers
+    shard.until(lambda: all(peers[each.node_id].host == each.host for each in shard.hosts), 2000)
+    shard.assert_nothing_lost()
+
+
 def test_a_replaced_primary_steps_down_although_the_members_have_a_wrong_address_for_it():
     shard = start("one shard", "0")
     shard.replica.core.peers[shard.primary.node_id].bus_port += 1
