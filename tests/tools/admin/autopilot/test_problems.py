@@ -7,6 +7,7 @@ import json
 import pytest
 
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
+from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_liveness import lose_primary_while_another_shard_is_stopped
@@ -241,3 +242,24 @@ def test_status_and_rebalance_agree_about_the_sizes(starling):
     for address, size in sizes.items():
         assert f"({size} now" in next(line for line in plan if line.startswith(address))
     assert 300_000 < sum(each["data_bytes"] for each in status_of(starling, cluster)["members"]) < 340_000
+
+
+def test_a_copy_that_stays_out_reports_only_that(starling):
+    shard = Shard(1)
+    shard.run(1000)
+    copy = shard.start_copy(shard.replica.copy_directory())
+    shard.run(2 * TIMEOUT_MS)
+    assert [each["kind"] for each in status_of(starling, shard, copy)["problems"]] == ["id-in-use"]
+
+
+def test_either_copy_can_be_chosen_after_an_edit_of_the_aof(starling):
+    shard = Shard(1, **AOF)
+    shard.write()
+    shard.primary.call("FLUSHALL")
+    shard.run(100)
+    shard.primary.crash()
+    assert damage_aof(shard.primary, "delete-command")
+    shard.primary.start()
+    shard.run(TIMEOUT_MS)
+    (problem,) = status_of(starling, shard)["problems"]
+    assert [each["command"] for each in problem["remedies"]] == takeover(shard.primary, shard.replica)
