@@ -73,6 +73,7 @@ class Restart:
         self._replicas_at_start: set[str] = set()
         self._long_absent: set[str] = set()
         """The members that may have been down for any time when this node stopped."""
+        self._is_old_copy = False
         self._next_check_ms = 0
         self._next_request_ms = 0
         self._logged = ""
@@ -101,11 +102,10 @@ class Restart:
     def compare_again(self, data: DataReport) -> None:
         """Starts over with data that has turned out to be old. So may our list of replicas be."""
         self._reports.clear()
-        self.loaded = data
+        self.loaded, self._is_old_copy = data, True
         self.data_loaded(data)
         if not self._me.is_replica:
             self._replication.begin_comparing(data.state)
-        self._next_check_ms = self._env.now_ms + RECONNECT_MS
 
     def joined(self) -> None:
         """The replicas of a primary that has moved could not find it before."""
@@ -210,7 +210,7 @@ class Restart:
         if not better:
             self._replication.end_comparing()
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
-            if self._is_strict() and self._up_to_date_replicas():
+            if self._is_strict() and self._decisive_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
             return
         eligible = [each for each in better if not self._ineligibility_reason(each)]
@@ -306,6 +306,12 @@ class Restart:
             if self._data(each).state.is_complete and not self._reports[each][1].is_estimate
         }
 
+    def _decisive_replicas(self) -> set[str]:
+        """Returns the replicas beside which no other counts. Our in-sync set may be outdated if our files are
+        an old copy, and a sole voter has nobody to tell it so.
+        """
+        return set() if self._is_old_copy or len(self._voters.ids) < 2 else self._up_to_date_replicas()
+
     def _is_better(self, node_id: str, loaded: DataReport) -> bool:
         data = self._data(node_id)
         if self._is_strict() and self._is_abandoned_branch(data, loaded.position):
@@ -321,7 +327,9 @@ class Restart:
         if loaded.state is DataState.DAMAGED and data.state > DataState.DAMAGED:
             return True  # If it is much older, the operator must choose.
         if self._is_strict() and node_id not in self._in_sync_ids():
-            if loaded.is_durable and not self._includes_in_sync_data(data, loaded):
+            if (loaded.is_durable or self._up_to_date_replicas()) and not self._includes_in_sync_data(
+                data, loaded
+            ):
                 return False
             # A replica outside the in-sync set may lack writes even if it never restarted.
             data = DataReport(data.position, data.content, min(data.state, DataState.SUSPECT))
@@ -350,9 +358,7 @@ class Restart:
 
     def _better_replicas(self, loaded: DataReport) -> list[str]:
         known = (
-            each
-            for each in self._up_to_date_replicas() or self._reports
-            if self._members.get(each) is not None
+            each for each in self._decisive_replicas() or self._reports if self._members.get(each) is not None
         )
         return sorted(each for each in known if self._is_better(each, loaded))
 
@@ -369,6 +375,8 @@ class Restart:
         """
         missing = self._replica_ids() - self._reports.keys()
         waited_ms = self._env.now_ms - self._started_ms
+        if self._is_old_copy and waited_ms < RECONNECT_MS:
+            return True  # Running replicas that the copy does not list report within this time.
         up_to_date = self._up_to_date_replicas()
         # If we voted for a successor before, it may have won without our hearing of it. Listed voters
         # settle that by a re-election.

@@ -5,7 +5,7 @@ import pytest
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, is_down
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.simulated import Cluster, crash_all, info_fields, is_error, logged
+from tests.cluster.node.simulated import Cluster, crash_all, info_fields, is_error, logged, start_all
 
 pytestmark = pytest.mark.slow
 KINDS = [("unsharded", "0"), ("sharded", "1"), ("unsharded", "1"), ("sharded", "0"), ("one shard", "0")]
@@ -128,6 +128,22 @@ def test_an_old_copy_of_a_replica_is_not_elected(acks):
         shard.run(4000)
         assert shard.replica.core.me.is_replica
     shard.primary.start()
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_an_old_copy_of_a_sole_voter_does_not_trust_its_in_sync_set(seed):
+    shard = Shard(1, 2, seed, **AOF, cluster_write_acks="1")
+    shard.write()
+    shard.run(1000)
+    files = shard.primary.copy_directory()
+    shard.replica.crash()
+    shard.write()
+    shard.run(1500)
+    shard.primary.crash()
+    shard.run(100)
+    shard.primary.restore_directory(files)
+    start_all([shard.primary, shard.replica])
     shard.assert_nothing_lost()
 
 
