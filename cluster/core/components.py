@@ -232,7 +232,7 @@ class Components:
         )  # fmt: skip
         self.id_check = IdentityCheck(
             state.env, outbox, members, voters, epochs, state.management, state.identity, self.announcer,
-            self.old_copy, self._start_over, self._joined,
+            self.membership, self.old_copy, self._start_over, self._joined,
         )  # fmt: skip
 
     def _collect_timers(self) -> None:

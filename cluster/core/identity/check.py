@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from starling.cluster.core.effects import Address
 from starling.cluster.core.identity.old_copy import OldCopy
 from starling.cluster.core.identity.witness import is_elsewhere
+from starling.cluster.core.membership.members import Membership
 from starling.cluster.core.membership.probe import period_ms
 from starling.cluster.core.myself.announce import INCARNATIONS_AHEAD, Announcer
 from starling.cluster.core.peers import Peer
@@ -36,6 +37,7 @@ RESTART_MS = 5000
 """A process that has objected must be silent for the node timeout and this long, so that it can restart."""
 GATHER_MS = 100
 """After an ordinary restart, how long to wait for the seeds and for further members."""
+LOG_ROUND = 20
 WITNESSES = 3
 ANSWERS_MAX = ASKED_MAX = 128
 
@@ -52,6 +54,7 @@ class IdentityCheck:
     _management: parts.Management
     _identity: parts.Identity
     _announcer: Announcer
+    _membership: Membership
     _old_copy: OldCopy
     _start_over: Callable[[], None]
     _joined: Callable[[bool], None]
@@ -70,6 +73,8 @@ class IdentityCheck:
         self._asked: set[Address] | None = None
         """The addresses asked in this round, or None if it is not to ask any contact."""
         self._answers: dict[str, IdStatus] = {}
+        self._newcomer: Address | None = None
+        """The address of a node that lists us as a member, although we do not list it."""
 
     @property
     def _objection_ms(self) -> int:
@@ -117,10 +122,10 @@ class IdentityCheck:
         self._rounds, self._round_ms = self._rounds + 1, self._env.now_ms + ROUND_MS
         if self._identity.is_held:
             self._round_ms = self._env.now_ms + self._objection_ms
-        elif self._rounds * ROUND_MS == RESTART_MS and not self._answers:
-            self._outbox.trace(
-                "notice", "No member has answered the check of this node's id yet. Waiting for one."
-            )
+            self._meet_newcomer()
+        if self._rounds == LOG_ROUND and not self._identity.holder_address:
+            text = "Waiting for a member to reach this node at its announced cluster bus address."
+            self._outbox.trace("notice", text)
         reporter, self._reporter, self._asked = self._reporter, None, None
         if reporter is not None:
             self._ask(Address(reporter.host, reporter.bus_port))
@@ -170,7 +175,7 @@ class IdentityCheck:
         elif not (
             self._identity.is_confirmed if status.finding is Finding.IN_USE else self._identity.is_held
         ):
-            self._receive_answer(status)
+            self._receive_answer(source, status)
 
     def receive_own_check(self, source: Address, check: IdCheck) -> None:
         """Objects directly, because this node may be the only seed that a copied cluster asks."""
@@ -190,7 +195,7 @@ class IdentityCheck:
         for to in dict.fromkeys((source, known)):
             self._outbox.send(to, IdInUse(*self._outbox.header(), status.run), reliable=source.by_link)
 
-    def _receive_answer(self, status: IdStatus) -> None:
+    def _receive_answer(self, source: Address, status: IdStatus) -> None:
         self._answers.pop(status.sender, None)
         self._answers[status.sender] = status
         if len(self._answers) > ANSWERS_MAX:
@@ -199,6 +204,9 @@ class IdentityCheck:
         if status.member is None:
             self._note_answer(status.sender, is_ours=not self._members.others)
             return
+        # The source of a TCP message may be a proxy.
+        if self._members.get(status.sender) is None and not (source.by_link and self._newcomer):
+            self._newcomer = source
         self._known_incarnation = max(self._known_incarnation, status.member.incarnation)
         if self._management.is_blank and (
             status.finding is Finding.IN_USE or self._old_copy.is_shown_by(status)
@@ -242,19 +250,28 @@ class IdentityCheck:
     def _join(self) -> None:
         answers = list(self._answers.values())
         is_old = bool(self._identity.holder_address) or any(map(self._old_copy.is_shown_by, answers))
+        # If all members that we know have been replaced, no gossip would bring us the new ones.
+        newcomer = None if any(map(self._members.get, self._answers)) else self._newcomer
+        is_old |= bool(newcomer and self._members.others)
         if is_old:
             # Go beyond the numbers that the other process has reserved, and avoid a tie with a third.
             above = self._known_incarnation + INCARNATIONS_AHEAD + self._env.rng.randrange(INCARNATIONS_AHEAD)
             self._announcer.raise_incarnation(min(above, COUNTER_MAX - INCARNATIONS_AHEAD))
-            if self._members.others:
-                self._old_copy.adopt(answers)
-        self.end(is_confirmed=self._join_ms is not None)
+            self._old_copy.adopt(answers)
+        self.end(is_confirmed=self._join_ms is not None and not (is_old and newcomer))
+        self._newcomer = newcomer if is_old else None
+        self._meet_newcomer()
         self._joined(is_old)
+
+    def _meet_newcomer(self) -> None:
+        """Repeated until a member answers, as a node with outdated passwords admits nobody at first."""
+        if self._newcomer is not None:
+            self._membership.join(self._newcomer, self._management.cluster_id)
 
     def end(self, *, is_confirmed: bool) -> None:
         """Also called when this node takes a new id, which needs no check."""
         self._answers.clear()
-        self._join_ms, self._known_incarnation = None, 0
+        self._join_ms, self._newcomer, self._known_incarnation = None, None, 0
         self._round_ms = self._env.now_ms + ROUND_MS
         self._identity.hold()
         if is_confirmed:

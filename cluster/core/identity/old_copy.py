@@ -83,7 +83,7 @@ class OldCopy:
 
     def adopt(self, answers: Collection[IdStatus]) -> None:
         self._outbox.trace(
-            "warning", "Another process has had this node's id since, so its files may be an old copy."
+            "warning", "The members know a later state of this node. Its files may be an old copy."
         )
         self._epochs.see(max((each.epoch for each in answers), default=0))
         self._epochs.record_vote(self._epochs.current)  # The forgotten votes must not be cast again.

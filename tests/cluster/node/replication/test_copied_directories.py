@@ -111,7 +111,7 @@ def test_an_old_copy_of_the_primary_yields_to_its_replica(kind, acks, failovers,
     copy = lost if where == "in place" else start_copy(shard, lost, files)
     shard.until(lambda: copy.node.replication.link_up, 20_000)
     await_all_writes(shard, copy)
-    assert logged(copy, "its files may be an old copy")
+    assert logged(copy, "files may be an old copy")
     shard.write()
 
 
@@ -144,6 +144,43 @@ def test_an_old_copy_of_a_sole_voter_does_not_trust_its_in_sync_set(seed):
     shard.run(100)
     shard.primary.restore_directory(files)
     start_all([shard.primary, shard.replica])
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_an_old_copy_meets_the_members_that_have_replaced_all_that_it_knows(fails_over):
+    shard = start("one shard", "0", appendfsync="everysec")
+    primary, files = shard.primary, shard.primary.copy_directory()
+    shard.replica.crash()
+    primary.call("CLUSTER", "FORGET", shard.replica.node_id)
+    shard.replicas = [new := shard.start_copy({})]
+    new.call("CLUSTER", "MEET", primary.host, str(PORT))
+    shard.until(lambda: new.core.is_ok, 5000)
+    new.call("CLUSTER", "REPLICATE", primary.node_id)
+    shard.settle()
+    if fails_over:
+        fail_over_to(shard, new)
+    shard.write()
+    primary.crash()
+    primary.restore_directory(files)
+    primary.start()
+    shard.until(lambda: primary.core.me.is_replica, 10_000)
+    shard.assert_nothing_lost()
+
+
+def test_an_old_copy_rejoins_after_all_other_disks_were_replaced():
+    shard = Unsharded(**AOF, cluster_node_timeout="1000", cluster_replace_after_ms="2000")
+    shard.run(1000)
+    for host, files in [
+        *((each, {}) for each in shard.replicas),
+        (shard.primary, shard.primary.copy_directory()),
+    ]:
+        shard.write()
+        host.crash()
+        host.restore_directory(files)
+        host.start()
+        shard.until(lambda host=host: host.node.replication.link_up and host in shard.voters(), 60_000)
+        shard.run(1500)
     shard.assert_nothing_lost()
 
 
