@@ -30,7 +30,7 @@ class DataState(IntEnum):
     PROVEN = 80
     """The data comes from files that are proven to have every write that this node has acknowledged."""
     BEHIND = 90
-    """The replica was current. It has lost its link since, or is catching up on a new one."""
+    """The replica was current. It has lost its link since, or is catching up."""
     CURRENT = 100
     """The node is a primary that may serve its data, or a replica that has caught up with its primary."""
 
@@ -62,7 +62,7 @@ class DataEvent(Enum):
     """The node is promoted, or is a restarted primary that has found no better copy."""
     CATCH_UP = auto()
     """The replica reaches the offset that its primary had when the link came up."""
-    LOSE_LINK = auto()
+    FALL_BEHIND = auto()
     DOUBT = auto()
     """The node may lack any number of writes, even acknowledged ones."""
     CHANGE_SHARD = auto()
@@ -78,7 +78,7 @@ _from = dict.fromkeys
 TRANSITIONS: Final[dict[DataEvent, dict[DataState, DataState]]] = {
     DataEvent.SERVE: _from(DataState, CURRENT),
     DataEvent.CATCH_UP: _from((EMPTY, *_INTACT), CURRENT),
-    DataEvent.LOSE_LINK: {CURRENT: BEHIND},
+    DataEvent.FALL_BEHIND: {CURRENT: BEHIND},
     DataEvent.DOUBT: _from(_INTACT, SUSPECT) | {DIVERGED: DAMAGED},
     DataEvent.CHANGE_SHARD: _from(_INTACT, EMPTY) | {DIVERGED: DAMAGED},
     DataEvent.FAIL_TO_APPLY: (

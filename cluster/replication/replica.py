@@ -291,7 +291,7 @@ class PrimaryLink:
         if self._replication.has_reached_primary or not self._link.down_since_ms:
             self._link.down_since_ms = now_ms
         self._link.state = states.CONNECT
-        self._replication.data.apply(DataEvent.LOSE_LINK)
+        self._replication.data.apply(DataEvent.FALL_BEHIND)
         self._phase = _CLOSED
 
     def tick(self, now_ms: int) -> None:

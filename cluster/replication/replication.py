@@ -73,7 +73,7 @@ class LinkStatus:
       `failed_syncs`, the full syncs in a row that broke off, is above 1.
     - `wants_full_sync` makes the next PSYNC ask for a full sync. It applies once, so that the replica resumes
       with its old data if that sync fails.
-    - `primary_offset` is the primary's offset when it accepted a partial resync, or -1.
+    - `primary_offset` is the offset to catch up to, such as the primary's at a partial resync, or -1.
     - `avoids_rdb_channel` makes the next attempt use one connection, because a second one did not get
       through, as happens at `maxclients` or behind a load balancer.
     """
@@ -534,7 +534,7 @@ class Replication:
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
             self._is_from_aof |= self.pinned is not None and self._loaded_aof_offset >= 0
-        self.data.apply(DataEvent.LOSE_LINK)
+        self.data.apply(DataEvent.FALL_BEHIND)
         self.primary = (host, port)
         self.note_settings()
         self.divergence.primary_changed(now_ms)
@@ -652,11 +652,14 @@ class Replication:
 
     def partial_sync_accepted(self, primary_offset: int) -> None:
         """Records that the primary accepted a partial resync. `primary_offset` is -1 if it reported none."""
-        self.pinned, self.link.primary_offset = None, primary_offset
-        self.link.sync_total_bytes = max(0, primary_offset - self.offset)
-        self._is_from_aof = False
+        self.pinned, self._is_from_aof = None, False
+        self.catch_up_to(primary_offset)
         if self.backlog is None:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
+
+    def catch_up_to(self, offset: int) -> None:
+        self.link.primary_offset, self.link.sync_total_bytes = offset, max(0, offset - self.offset)
+        self.data.apply(DataEvent.FALL_BEHIND)
 
     def join_history(self, history: Position, ancestors: Ancestors) -> bool:
         """Takes our primary's IDs, and moves to the offset at which its stream continues.

@@ -137,7 +137,7 @@ class Replication:
                 self.leave_shard()
             elif not (me.is_replica or has_all_writes):
                 self.doubt_data()
-            self.data.apply(DataEvent.LOSE_LINK)
+            self.data.apply(DataEvent.FALL_BEHIND)
             self.linked_to, self._owed_offset = "", 0
         self.served_id = ""
 

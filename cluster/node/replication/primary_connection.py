@@ -183,11 +183,21 @@ class PrimaryConnection:
         if self._has_held_writes and silent_ms > self._host.options.repl_timeout * 1000:
             self.kill()  # The protocol's own timeout would discard them.
             return
+        self._check_lag()
         self._machine.tick(now_ms)
         self._run_effects()
         if self._receiver is not None and self._link is not None and now_ms - self._newline_ms >= NEWLINE_MS:
             self._newline_ms = now_ms
             self._link.write(b"\n")
+
+    def _check_lag(self) -> None:
+        """A replica that is too far behind to be elected is catching up, even if its link never broke."""
+        core, replication = self._server.core, self._replication
+        if core is not None and self._has_caught_up and core.replication.is_too_old():
+            primary = core.members.my_primary()
+            if primary is not None and primary.replication_offset > replication.offset:
+                replication.catch_up_to(primary.replication_offset)
+                self._has_caught_up = False
 
     def socket_state(self) -> SocketState:
         return self._link.socket_state() if self._link is not None else SocketState()

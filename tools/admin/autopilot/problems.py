@@ -63,7 +63,7 @@ class Diagnosis:
         if "cluster_node_id_in_use" in self._reports.get(self._status.myself, {}):
             # Its view of the other members is outdated, so any further advice could be wrong.
             text = "This process stays out of the cluster, because another one has its node id; see its log"
-            remedy = Remedy("Stop the process that runs on the copied directory")
+            remedy = Remedy("Stop the process on the copied directory, and ask another node for the status")
             return (Problem("id-in-use", (self._status.myself,), text, (remedy,)),)
         # An attempt at founding that loses a node is abandoned and begun again.
         outages = () if self._status.state == "founding" else self._outages()

@@ -67,6 +67,7 @@ def test_a_replica_that_is_catching_up_after_a_long_stall_is_not_elected(monkeyp
     write_300_kb(primary)
     replica.world.resume()
     shard.until(lambda: replica.node.server.stored_count() > 20, 10_000)
+    assert info_fields(replica.call("INFO", "replication"))["master_link_status"] == "down"
     primary.crash()
     replica.call("CLIENT", "KILL", "TYPE", "master")
     shard.run(4000)
