@@ -61,7 +61,7 @@ class DataEvent(Enum):
     SERVE = auto()
     """The node is promoted, or is a restarted primary that has found no better copy."""
     CATCH_UP = auto()
-    """The replica reaches the offset that its primary had when the link came up."""
+    """The replica reaches the offset that its primary had when it began to catch up."""
     FALL_BEHIND = auto()
     DOUBT = auto()
     """The node may lack any number of writes, even acknowledged ones."""

@@ -250,7 +250,7 @@ class Replication:
 
     @property
     def has_reached_primary(self) -> bool:
-        """Whether this replica has all that its primary had when the link came up."""
+        """Whether this replica has closed the gap that catch_up_to() has set."""
         return self.link_up and self.offset >= self.link.primary_offset
 
     @property

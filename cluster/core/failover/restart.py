@@ -307,8 +307,8 @@ class Restart:
         }
 
     def _decisive_replicas(self) -> set[str]:
-        """Returns the replicas beside which no other counts. Our in-sync set may be outdated if our files are
-        an old copy, and a sole voter has nobody to tell it so.
+        """Returns the replicas whose reports make all others irrelevant. There are none if our in-sync set
+        may be outdated: our files are an old copy, or no other voter could have shown that they are.
         """
         return set() if self._is_old_copy or len(self._voters.ids) < 2 else self._up_to_date_replicas()
 

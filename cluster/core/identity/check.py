@@ -38,6 +38,7 @@ RESTART_MS = 5000
 GATHER_MS = 100
 """After an ordinary restart, how long to wait for the seeds and for further members."""
 LOG_ROUND = 20
+"""The round in which a node that is still unconfirmed says so."""
 WITNESSES = 3
 ANSWERS_MAX = ASKED_MAX = 128
 
@@ -73,7 +74,7 @@ class IdentityCheck:
         self._asked: set[Address] | None = None
         """The addresses asked in this round, or None if it is not to ask any contact."""
         self._answers: dict[str, IdStatus] = {}
-        self._newcomer: Address | None = None
+        self._unlisted: Address | None = None
         """The address of a node that lists us as a member, although we do not list it."""
 
     @property
@@ -122,7 +123,7 @@ class IdentityCheck:
         self._rounds, self._round_ms = self._rounds + 1, self._env.now_ms + ROUND_MS
         if self._identity.is_held:
             self._round_ms = self._env.now_ms + self._objection_ms
-            self._meet_newcomer()
+            self._meet_unlisted()
         if self._rounds == LOG_ROUND and not self._identity.holder_address:
             text = "Waiting for a member to reach this node at its announced cluster bus address."
             self._outbox.trace("notice", text)
@@ -196,17 +197,19 @@ class IdentityCheck:
             self._outbox.send(to, IdInUse(*self._outbox.header(), status.run), reliable=source.by_link)
 
     def _receive_answer(self, source: Address, status: IdStatus) -> None:
+        self._is_answered = True
+        if status.member is not None and not self._is_from_our_cluster(status):
+            return
         self._answers.pop(status.sender, None)
         self._answers[status.sender] = status
         if len(self._answers) > ANSWERS_MAX:
             del self._answers[next(iter(self._answers))]
-        self._is_answered = True
         if status.member is None:
             self._note_answer(status.sender, is_ours=not self._members.others)
             return
         # The source of a TCP message may be a proxy.
-        if self._members.get(status.sender) is None and not (source.by_link and self._newcomer):
-            self._newcomer = source
+        if self._members.get(status.sender) is None and not (source.by_link and self._unlisted):
+            self._unlisted = source
         self._known_incarnation = max(self._known_incarnation, status.member.incarnation)
         if self._management.is_blank and (
             status.finding is Finding.IN_USE or self._old_copy.is_shown_by(status)
@@ -218,6 +221,14 @@ class IdentityCheck:
             self._reporter, self._round_ms = self._members.get(status.sender), self._env.now_ms + RECHECK_MS
         else:
             self._note_answer(status.sender, is_ours=status.finding is Finding.AT_ADDRESS)
+
+    def _is_from_our_cluster(self, status: IdStatus) -> bool:
+        """After CLUSTER FORGET or RESET SOFT, nodes that we have left still list us. A member of a
+        self-managing cluster cannot leave it with its id.
+        """
+        is_known = self._members.get(status.sender) is not None or bool(self._management.cluster_id)
+        is_known |= self._management.is_blank and self._old_copy.is_shown_by(status)
+        return is_known or status.finding is Finding.IN_USE or self._old_copy.knows_later_run(status)
 
     def _note_answer(self, node_id: str, *, is_ours: bool) -> None:
         self._awaited.discard(node_id)
@@ -251,27 +262,26 @@ class IdentityCheck:
         answers = list(self._answers.values())
         is_old = bool(self._identity.holder_address) or any(map(self._old_copy.is_shown_by, answers))
         # If all members that we know have been replaced, no gossip would bring us the new ones.
-        newcomer = None if any(map(self._members.get, self._answers)) else self._newcomer
-        is_old |= bool(newcomer and self._members.others)
+        unlisted = None if any(map(self._members.get, self._answers)) else self._unlisted
         if is_old:
             # Go beyond the numbers that the other process has reserved, and avoid a tie with a third.
             above = self._known_incarnation + INCARNATIONS_AHEAD + self._env.rng.randrange(INCARNATIONS_AHEAD)
             self._announcer.raise_incarnation(min(above, COUNTER_MAX - INCARNATIONS_AHEAD))
             self._old_copy.adopt(answers)
-        self.end(is_confirmed=self._join_ms is not None and not (is_old and newcomer))
-        self._newcomer = newcomer if is_old else None
-        self._meet_newcomer()
+        self.end(is_confirmed=self._join_ms is not None and unlisted is None)
+        self._unlisted = unlisted
+        self._meet_unlisted()
         self._joined(is_old)
 
-    def _meet_newcomer(self) -> None:
+    def _meet_unlisted(self) -> None:
         """Repeated until a member answers, as a node with outdated passwords admits nobody at first."""
-        if self._newcomer is not None:
-            self._membership.join(self._newcomer, self._management.cluster_id)
+        if self._unlisted is not None:
+            self._membership.join(self._unlisted, self._management.cluster_id)
 
     def end(self, *, is_confirmed: bool) -> None:
         """Also called when this node takes a new id, which needs no check."""
         self._answers.clear()
-        self._join_ms, self._newcomer, self._known_incarnation = None, None, 0
+        self._join_ms, self._unlisted, self._known_incarnation = None, None, 0
         self._round_ms = self._env.now_ms + ROUND_MS
         self._identity.hold()
         if is_confirmed:

@@ -51,14 +51,15 @@ class OldCopy:
     def data_loaded(self, loaded: DataReport) -> None:
         self._proven = loaded.position if loaded.state is DataState.PROVEN else None
 
+    def knows_later_run(self, status: IdStatus) -> bool:
+        return status.member is not None and status.member.incarnation > self._last_incarnation
+
     def is_shown_by(self, status: IdStatus) -> bool:
         """Returns whether a member knows of something that this node had saved before it announced it."""
         member, claim, record, proven = status.member, status.claim, status.record, self._proven
         if member is None or claim is None:
             return False
-        if member.incarnation > self._last_incarnation or (
-            claim.slots and claim.config_epoch > self._epochs.current
-        ):
+        if self.knows_later_run(status) or (claim.slots and claim.config_epoch > self._epochs.current):
             return True
         if record is not None and record.primary_id == member.node_id and self._is_news(record):
             return record.config_epoch >= self._me.config_epoch

@@ -151,6 +151,8 @@ def test_an_old_copy_of_a_sole_voter_does_not_trust_its_in_sync_set(seed):
 def test_an_old_copy_meets_the_members_that_have_replaced_all_that_it_knows(fails_over):
     shard = start("one shard", "0", appendfsync="everysec")
     primary, files = shard.primary, shard.primary.copy_directory()
+    shard.restart(primary)
+    shard.settle()
     shard.replica.crash()
     primary.call("CLUSTER", "FORGET", shard.replica.node_id)
     shard.replicas = [new := shard.start_copy({})]
@@ -182,6 +184,23 @@ def test_an_old_copy_rejoins_after_all_other_disks_were_replaced():
         shard.until(lambda host=host: host.node.replication.link_up and host in shard.voters(), 60_000)
         shard.run(1500)
     shard.assert_nothing_lost()
+
+
+def test_a_restart_does_not_rejoin_a_cluster_that_the_node_has_left():
+    shard = start("one shard", "1")
+    shard.write(20)
+    shard.run(1000)
+    reused, new = shard.replica, shard.start_copy({})
+    assert reused.call("CLUSTER", "RESET") == reused.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383") == b"OK"
+    new.call("CLUSTER", "MEET", reused.host, str(PORT))
+    shard.until(lambda: new.core.is_ok, 5000)
+    new.call("CLUSTER", "REPLICATE", reused.node_id)
+    shard.run(3000)
+    new.crash()
+    shard.restart(reused)
+    shard.run(4000)
+    assert {*reused.core.members.ids} == {reused.node_id, new.node_id}
+    assert not logged(reused, "old copy")
 
 
 def test_a_waiting_copy_lets_the_node_restart_and_joins_once_it_is_gone():
