@@ -28,6 +28,16 @@ class RawClient:
     def closed(self, _reason):
         self.is_closed = True
 
+    def half_close(self):
+        """Ends the input of the server, as `nc -N` does, and goes on reading."""
+        self.link.end()
+
+    def close(self):
+        self.link.close()
+
+    def reset(self):
+        self.link.reset()
+
     def send(self, data, wait_ms=50):
         """Sends data, advances simulated time, and returns the bytes received since the last call."""
         self.link.write(data)

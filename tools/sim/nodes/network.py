@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from starling.cluster.node.world import REFUSED, Endpoint
 from starling.cluster.server.host import SocketState
@@ -19,6 +19,12 @@ from starling.tools.sim.clock import Simulation
 _T = TypeVar("_T")
 _RETRANSMIT_US = 200_000
 _SYN_RETRY_US = 1_000_000
+_GRACE_US = 1_000_000
+"""How long a link that has paused reading outlasts a failed write, as in SocketLink."""
+_RESET_REASON = "Connection reset by peer"
+# The two packets of a stream that carry no data.
+_FIN: Final = None
+_RST: Final = b""
 
 
 @dataclass(slots=True)
@@ -211,7 +217,11 @@ def join(network: Network, one: End, two: End, stall_ms: int = 0) -> None:
 
 
 class SimLink:
-    """One end of a simulated TCP stream. Implements `cluster.node.world.Link`."""
+    """One end of a simulated TCP stream. Implements `cluster.node.world.Link`.
+
+    It ends as a SocketLink does on Linux. A close and a half-close look the same to the peer, until that
+    writes: a closed end answers with a reset, and the write after that fails.
+    """
 
     peer: SimLink
 
@@ -220,7 +230,8 @@ class SimLink:
         self.peer_address = peer_address
         self._network = network
         self._leaving: deque[tuple[int, bytes | None]] = deque()
-        self._arriving: deque[bytes | None] = deque()
+        self._arriving: deque[bytes] = deque()
+        self._sent_fin = self._sent_reset = self._got_fin = self._got_reset = False
         self._paused = False
         self._closing = False
         self._closed = False
@@ -237,21 +248,31 @@ class SimLink:
         self.start()
 
     def write(self, data: bytes | bytearray) -> None:
-        if data and not self._closing and not self._closed:
+        if not data or self._closing or self._sent_fin:
+            return
+        if self._got_reset:
+            self._later("write failed", self._cannot_send)
+        else:
             self._unsent += len(data)
             self._transmit(bytes(data))
 
+    def end(self) -> None:
+        """Shuts down the sending side, like shutdown(SHUT_WR). The link goes on reading."""
+        if not (self._sent_fin or self._sent_reset or self._got_reset):
+            self._sent_fin = True
+            if not (self._got_fin and self.peer._closing):
+                self._transmit(_FIN)
+
+    def reset(self) -> None:
+        """Closes the connection with a reset, like close() with an SO_LINGER of 0."""
+        self._send_reset()
+        self.abort()
+
     def close(self) -> None:
-        if not self._closing and not self._closed:
-            self._closing = True
-            self._transmit(None)
-            self._end_later("")
+        self._close("")
 
     def abort(self) -> None:
-        if not self._closed:
-            self._closing = True
-            self._transmit(None)
-            self._end_later("aborted")
+        self._close("aborted")
 
     def pause_reading(self) -> None:
         self._paused = True
@@ -259,12 +280,7 @@ class SimLink:
     def resume_reading(self) -> None:
         if self._paused:
             self._paused = False
-            self._network.simulation.at(
-                self._network.simulation.now_us,
-                self.owner.host,
-                "resume",
-                lambda: self.owner.run(self._read),
-            )
+            self._later("resume", self._read)
 
     def unsent_bytes(self) -> int:
         return self._unsent
@@ -274,18 +290,47 @@ class SimLink:
         return SocketState(self.peer_address[1], int(self._unsent > 0), not self._paused)
 
     def is_closing(self) -> bool:
-        return self._closing
+        return self._closing or self._got_fin or self._got_reset
+
+    def owner_died(self) -> None:
+        """Closes the stream after its process was killed, as the kernel would."""
+        self._close_socket()
+        self._closed = True
+
+    def _close(self, reason: str) -> None:
+        if not self._closing:
+            self._close_socket()
+            self._end_later(reason)
+
+    def _close_socket(self) -> None:
+        """Like the kernel, resets the connection if input is left unread."""
+        self._closing = True
+        if self._arriving:
+            self._arriving.clear()
+            self._send_reset()
+        else:
+            self.end()
+
+    def _send_reset(self) -> None:
+        if not (self._sent_reset or self._got_reset):
+            self._sent_reset = True
+            self._transmit(_RST)
+
+    def _cannot_send(self) -> None:
+        self._later("broken pipe", partial(self._close, "Broken pipe"), _GRACE_US if self._paused else 0)
 
     def _transmit(self, data: bytes | None) -> None:
-        """Queues data for in-order delivery. None stands for the end of the stream."""
-        ready_us = self._network.simulation.now_us + self._network.delay_us()
+        """Queues data, _FIN or _RST for in-order delivery."""
+        network = self._network
+        delay_us = network.conditions.latency_us if data == _RST else network.delay_us()
+        ready_us = network.simulation.now_us + delay_us
         self._leaving.append((ready_us, data))
         if len(self._leaving) == 1:
             self._schedule_delivery(ready_us)
 
     def _schedule_delivery(self, when_us: int) -> None:
         data = self._leaving[0][1]
-        summary = "end" if data is None else f"{len(data)} {zlib.crc32(data):08x}"
+        summary = f"{len(data)} {zlib.crc32(data):08x}" if data else "reset" if data == _RST else "end"
         what = f"stream from {self.local_address[0]}:{self.local_address[1]} {summary}"
         self._network.simulation.at(when_us, self.peer.owner.host, what, self._deliver)
 
@@ -301,8 +346,7 @@ class SimLink:
             return
         if self._network.rejects(self.owner.host, self.peer.owner.host):
             for end in (self, self.peer):
-                end._closing = True
-                end._end_later("Connection reset by peer")
+                end._end_later(_RESET_REASON)
             self._leaving.clear()
             return
         _, data = self._leaving.popleft()
@@ -310,37 +354,43 @@ class SimLink:
         # delivery.
         has_more = bool(self._leaving)
         self._unsent -= len(data or b"")
-        self.peer._arriving.append(data)
-        self.peer.owner.run(self.peer._read)
+        self.peer._arrive(data)
         if has_more:
             self._schedule_delivery(self._leaving[0][0])
 
+    def _arrive(self, data: bytes | None) -> None:
+        """Does the kernel's part, which goes on while the process is paused or dead."""
+        if data is None:
+            self._got_fin = True
+        elif data == _RST:
+            self._got_reset = True
+        elif self._closing:
+            self._send_reset()
+        else:
+            self._arriving.append(data)
+        self.owner.run(self._read)
+
     def _read(self) -> None:
-        while self._arriving and not self._paused and not self._closed:
-            data = self._arriving.popleft()
-            if data is None:
-                self._closing = True
-                self._end("")
-            else:
-                self._endpoint.received(data)
+        while self._arriving and not (self._paused or self._closing):
+            self._endpoint.received(self._arriving.popleft())
+        if self._paused or self._closing or not (self._got_fin or self._got_reset):
+            return
+        # As on a socket, a handler that resumes reading finds the end again.
+        self._paused = True
+        if not self._got_fin:
+            self._close(_RESET_REASON)
+        getattr(self._endpoint, "peer_closed", self.close)()
+
+    def _later(self, what: str, action: Callable[[], None], delay_us: int = 0) -> None:
+        simulation = self._network.simulation
+        simulation.at(simulation.now_us + delay_us, self.owner.host, what, lambda: self.owner.run(action))
 
     def _end_later(self, reason: str) -> None:
-        simulation = self._network.simulation
-        simulation.at(
-            simulation.now_us,
-            self.owner.host,
-            "closed",
-            lambda: self.owner.run(lambda: self._end(reason)),
-        )
+        self._closing = True
+        self._later("closed", partial(self._end, reason))
 
     def _end(self, reason: str) -> None:
         if not self._closed:
             self._closed = True
             self.owner.links.remove(self)
             self._endpoint.closed(reason)
-
-    def owner_died(self) -> None:
-        """Closes the stream after its process was killed, as the kernel would."""
-        if not self._closed:
-            self._closed = True
-            self._transmit(None)

@@ -99,6 +99,12 @@ class _GuardedEndpoint:
         except Exception as error:
             self._fail(error)
 
+    def peer_closed(self) -> None:
+        try:
+            getattr(self._endpoint, "peer_closed", self._link.close)()
+        except Exception as error:
+            self._fail(error)
+
     def closed(self, reason: str) -> None:
         self._endpoint.closed(reason)
 
