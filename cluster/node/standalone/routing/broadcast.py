@@ -6,11 +6,9 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.node.standalone.routing.node_stream import LOST
-from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.request import (
     Pieces,
     Procedure,
-    Request,
     decode,
     first_error,
     for_node,
@@ -18,8 +16,8 @@ from starling.cluster.node.standalone.routing.request import (
     to_integer,
     to_pieces,
 )
-from starling.cluster.node.standalone.routing.tunnels import Tunnels
-from starling.cluster.session.session import NO_KEYS
+from starling.cluster.node.standalone.routing.survey import Survey
+from starling.cluster.node.standalone.routing.tunnels import NO_OWNER, Tunnels
 
 Merge = Callable[[list[bytes], list[Pieces]], Pieces]
 
@@ -74,13 +72,14 @@ ON_ALL_PRIMARIES: Final[dict[str, Merge]] = {
 }
 """These fail if any primary does."""
 
+ON_ANY_PRIMARY: Final = frozenset(("info", "role", "function|list", "function|dump"))
+_INSISTING: Final = ("script|kill", "function|kill", "script|flush", "slowlog|reset", "config|resetstat")
 
-def on_all_nodes(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Procedure:
-    core = tunnels.core
-    parts = [for_node(peer.node_id, argv) for peer in (core.me, *core.members.others)]
-    yield parts
+
+def on_all_nodes(survey: Survey, name: str, argv: list[bytes]) -> Procedure:
+    parts = yield from survey.ask(argv, insists=name in _INSISTING)
     if replies := [part.reply for part in parts if not is_error(part.reply)]:
-        return merge(argv, replies)
+        return ON_ALL_NODES[name](argv, replies)
     # For SCRIPT KILL, the node that runs the script has the relevant error.
     return min(parts, key=lambda part: (part.was_refused, part.reply[0].startswith(b"-NOTBUSY"))).reply
 
@@ -100,41 +99,23 @@ def kill_user(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
 
 
 def on_all_primaries(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Procedure:
-    parts = [for_node(peer.node_id, argv) for peer in tunnels.core.members.primaries]
-    parts = parts or [Request(argv, NO_KEYS, writes=False)]
-    yield parts
-    replies = [part.reply for part in parts]
-    return first_error(replies) or merge(argv, replies)
+    """A primary that has stopped is awaited, or its successor."""
+    replies: dict[str, Pieces] = {}
+    while True:
+        ids = [peer.node_id for peer in tunnels.core.members.primaries if peer.owned] or [NO_OWNER]
+        parts = {each: for_node(each, argv) for each in ids if each not in replies}
+        if not parts:
+            return first_error([*replies.values()]) or merge(argv, [*replies.values()])
+        yield list(parts.values())
+        replies |= {each: part.reply for each, part in parts.items() if not part.was_refused}
+        if any(part.was_refused for part in parts.values()):
+            yield []
 
 
-def wait(tunnels: Tunnels, pipeline: Pipeline, argv: list[bytes]) -> Procedure:
-    """Runs WAIT or WAITAOF wherever the client has written, and returns the lowest counts.
-
-    They are 0 if a node with unconfirmed writes is lost or no longer a primary, since nobody can vouch for
-    those.
-    """
-    pipeline.forget_closed_streams()
-    is_lost, streams = pipeline.has_lost_writes, []
-    for stream in pipeline.streams.values():
-        peer = tunnels.core.peers.get(stream.node_id)
-        if peer is None or not peer.owned:
-            is_lost |= stream.has_unconfirmed_writes
-            stream.has_written = stream.has_unconfirmed_writes = False
-        elif stream.has_written:
-            streams.append(stream)
-    parts = [for_node(each.node_id, argv) for each in streams] or [Request(argv, NO_KEYS, writes=False)]
-    pipeline.has_lost_writes = is_lost
-    yield parts
-    replies = [part.reply for part in parts if not (part.was_refused or decode(part.reply) == LOST)]
-    if error := first_error(replies):
-        return error
-    pipeline.has_lost_writes = False
-    wanted = argv[1:-1]
-    if is_lost or len(replies) < len(parts):
-        return to_pieces(0 if len(wanted) == 1 else [0, 0])
-    rows = [[each] if isinstance(each, int) else each for each in map(decode, replies)]
-    counts = [min(column) for column in zip(*rows, strict=True)]
-    if all(count >= int(each) for count, each in zip(counts, wanted, strict=True)) and any(counts):
-        for stream in streams:
-            stream.has_unconfirmed_writes = False
-    return to_pieces(counts[0] if len(wanted) == 1 else counts)
+def on_any_primary(survey: Survey, argv: list[bytes]) -> Procedure:
+    """Runs a command that changes nothing, and turns to another primary if the first does not answer."""
+    while True:
+        (part,) = yield from survey.ask(argv, [survey.tunnels.any_primary_id()], insists=True)
+        if not (part.was_refused or (is_error(part.reply) and decode(part.reply) == LOST)):
+            return part.reply
+        yield []

@@ -15,12 +15,13 @@ from starling.cluster.node.standalone.routing.refusals import refusal
 from starling.cluster.node.standalone.routing.request import Options, Procedure, Request, compound
 from starling.cluster.node.standalone.routing.scripts import attach_script
 from starling.cluster.node.standalone.routing.splitting import run_split
+from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.node.standalone.routing.transactions import Queue, Transactions
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.node.standalone.routing.waits import Waits
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.protocol.resp.types import ErrorReply
 
-_ON_A_PRIMARY: Final = ("info", "role", "function|")
 _CHANGE_SESSION: Final = ("auth", "hello", "reset", "client|")
 _TIMEOUT_INDEX: Final = {"blmpop": 1, "bzmpop": 1, "blmovem": 5}
 _ISOLATED: Final = ErrorReply(
@@ -38,6 +39,8 @@ class Dispatcher:
         self._ordinary = ordinary
         self._session = session
         self._pipeline = pipeline
+        self._survey = Survey(tunnels, pipeline)
+        self._waits = Waits(self._survey, pipeline)
         self._transactions = Transactions(tunnels, session, pipeline)
         self._blocks = False
 
@@ -79,13 +82,15 @@ class Dispatcher:
             return self._transactions.watch(argv, session.slot)
         if name in ("wait", "waitaof"):
             self._blocks = True
-            return broadcast.wait(tunnels, self._pipeline, argv)
+            return self._waits.run(name, argv)
         if name == "client|kill" and broadcast.is_for_user(argv):
             return broadcast.kill_user(tunnels, argv)
         if name in ON_ALL_KEYS:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
-            return broadcast.on_all_nodes(tunnels, argv, broadcast.ON_ALL_NODES[name])
+            return broadcast.on_all_nodes(self._survey, name, argv)
+        if name in broadcast.ON_ANY_PRIMARY:
+            return broadcast.on_any_primary(self._survey, argv)
         if name in broadcast.ON_ALL_PRIMARIES:
             return broadcast.on_all_primaries(tunnels, argv, broadcast.ON_ALL_PRIMARIES[name])
         return None
@@ -95,7 +100,7 @@ class Dispatcher:
         session = self._session
         if session.queue is not None or entry.name == "sunsubscribe":
             return None
-        if not (entry.is_keyed or entry.name.startswith(_ON_A_PRIMARY)):
+        if not (entry.is_keyed or entry.name.startswith("function|")):
             return None
         if entry.is_keyed and entry.first_arg_index == 1 and entry.flags.isdisjoint(("blocking", "pubsub")):
             self._ordinary[argv[0].lower()] = self._ordinary[argv[0].upper()] = entry

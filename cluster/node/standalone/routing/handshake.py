@@ -44,9 +44,24 @@ def known_hashes(server: Server, core: Core) -> list[bytes]:
 class EntryEnd(RelayEnd):
     def __init__(self, world: World, route: Route, stall_ms: int, server: Server, core: Core) -> None:
         self._server, self._core = server, core
+        self.failed_ms: int | None = None
+        """When the attempt to connect failed, or the one before it while this one is under way."""
+        self.probed_ms = world.now_ms()
+        self.is_probing = True
+        """Whether the node has yet to answer the handshake or probe that began at `probed_ms`."""
         super().__init__(world, route, stall_ms, lambda: None)
 
+    def connected(self, link: Link) -> None:
+        self.failed_ms = None
+        super().connected(link)
+
+    def closed(self, reason: str) -> None:
+        if self._link is None:
+            self.failed_ms = self._world.now_ms()
+        super().closed(reason)
+
     def _answered(self, link: Link, message: bytes) -> Tunnel:
+        self.is_probing = False
         tunnel = super()._answered(link, message)
         extension = self._core.me.node_id.encode()
         # Without the key in them, any host that has taken over the address could guess passwords offline.

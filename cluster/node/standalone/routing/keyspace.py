@@ -39,15 +39,18 @@ def _shards(tunnels: Tunnels, slots: int) -> dict[str, int]:
 
 
 def _read_all(tunnels: Tunnels, argv: list[bytes]) -> Generator[list[Request], None, list[Pieces]]:
+    refused: list[str] = []
     while True:
         shards = _shards(tunnels, slotset.ALL_SLOTS)
-        parts = [for_node(node_id, argv, slots=slots) for node_id, slots in shards.items()]
         # While a shard is down, the others must not run KEYS at every retry.
-        parts = [part for part, each in zip(parts, shards, strict=True) if not tunnels.is_up(each)] or parts
+        ids = [each for each in shards if each in refused or not tunnels.is_up(each)] or list(shards)
+        parts = [for_node(each, argv, slots=shards[each]) for each in ids]
         yield parts
-        if not any(part.was_refused for part in parts):
+        refused = [each for each, part in zip(ids, parts, strict=True) if part.was_refused]
+        if len(parts) == len(shards) and not refused:
             return [part.reply for part in parts]
-        yield []
+        if refused:
+            yield []
 
 
 def _dbsize(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
@@ -78,7 +81,7 @@ def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
     while True:
         shards = _shards(tunnels, left)
         # A shard that is known to be down must not leave the cluster half flushed.
-        shards = {each: slots for each, slots in shards.items() if not tunnels.is_up(each)} or shards
+        shards = {each: slots for each, slots in shards.items() if tunnels.is_gone(each)} or shards
         parts = [for_node(node_id, argv, slots=slots, writes=True) for node_id, slots in shards.items()]
         yield parts
         for part, slots in zip(parts, shards.values(), strict=True):

@@ -23,14 +23,15 @@ cdef class Replies:
 cdef class NodeStream:
     cdef public Stream link
     cdef public str node_id
-    cdef public bint is_closed, needs_resume, takes_split_reads, has_written, has_unconfirmed_writes
+    cdef public bint is_closed, needs_resume, takes_split_reads
+    cdef public tuple confirmed
     cdef public set scripts
     cdef bytearray out
     cdef bint _is_accepted, _has_ended
     cdef bytes _token
     cdef Replies _replies
     cdef list _sent
-    cdef Py_ssize_t _answered
+    cdef Py_ssize_t _answered, _abandoned
     cdef ReplyScanner _scanner
     cdef References _references
 

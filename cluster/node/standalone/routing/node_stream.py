@@ -18,6 +18,7 @@ from starling.protocol.resp.writer import encode
 LOST: Final = b"ERR The connection to the key's node was lost during the request. It may have been applied."
 """Clients take codes such as MASTERDOWN and LOADING to mean "not executed", and send the request again."""
 _SCRIPTS_MAX: Final = 100
+_UNCONFIRMED: Final = (0, 0, 0)
 
 
 class Replies:
@@ -65,13 +66,15 @@ class NodeStream:
         self.node_id = node_id
         self.is_closed = self._is_accepted = self._has_ended = False
         self.needs_resume = self.takes_split_reads = True
-        self.has_written = self.has_unconfirmed_writes = False
-        """Whether any write was sent, and any since the last successful WAIT."""
+        self.confirmed: tuple[int, ...] = ()
+        """The count of WAIT and the two of WAITAOF since the last write, or nothing before the first."""
         self._token = token
         self._replies = replies
         self._sent: list[Request] = []
         self._answered = 0
         """How many of them have got their reply in the current batch."""
+        self._abandoned = 0
+        """How many replies that nobody waits for come before theirs."""
         self._scanner = ReplyScanner()
         self.out: bytearray | None = None
         self._references = References()
@@ -122,6 +125,12 @@ class NodeStream:
         else:
             self.link.write(out)
 
+    def abandon(self, request: Request) -> None:
+        """Discards the reply to the only outstanding request. The stream stays open for its watches."""
+        self._sent.remove(request)
+        self._abandoned += 1
+        self.needs_resume = True  # The reply may be a refusal.
+
     def end(self) -> None:
         """Sends no more requests. The node closes the stream after its reply, or at once if it blocks."""
         self.is_closed = self._has_ended = True
@@ -138,8 +147,14 @@ class NodeStream:
             return
         at, size = 0, len(data)
         while at < size:
-            request = self._sent[self._answered]
             end = self._scanner.scan(data, at)
+            if self._abandoned:
+                if end < 0:
+                    break
+                self._abandoned -= 1
+                at = end
+                continue
+            request = self._sent[self._answered]
             if end < 0:
                 self._replies.add(request, data[at:] if at else data)
                 break
@@ -168,7 +183,7 @@ class NodeStream:
         elif request.queue_error:
             self._replies.fail(request, b"EXECABORT Transaction discarded because of: " + request.queue_error)
         elif request.writes:
-            self.has_written = self.has_unconfirmed_writes = True
+            self.confirmed = _UNCONFIRMED
         if error and error.startswith(b"NOSCRIPT"):
             self.scripts.clear()
 

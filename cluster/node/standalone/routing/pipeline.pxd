@@ -14,10 +14,11 @@ cdef class Pipeline:
     cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
     cdef public dict streams
+    cdef public set lost_counts
     cdef public tuple overdue
     cdef public Replies replies
     cdef public long long count, due_ms
-    cdef public bint is_draining, has_lost_writes
+    cdef public bint is_draining
 
     cdef Py_ssize_t memory_bytes(self) except -1
     cpdef begin(self)
@@ -38,6 +39,8 @@ cdef class Pipeline:
     cdef _advance(self, Request request)
     @cython.locals(part=Request, first=Request, is_due=cython.bint)
     cdef bint _resend_parts(self, list parts) except -1
+    @cython.locals(first=Request)
+    cdef bint _are_optional(self, list parts) except -1
     cdef _resend(self, Request request)
     @cython.locals(is_full=cython.bint)
     cdef throttle(self, bint is_backed_up)

@@ -32,6 +32,7 @@ _REQUEST_BYTES: Final = 400
 """The memory of a request beyond its encoded size."""
 _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
+_POLL_MS: Final = 50
 _BRIEF_WAIT_MS: Final = 1000
 _LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
 """The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
@@ -60,8 +61,8 @@ class Pipeline:
         self.count = self.due_ms = 0
         self.is_draining = False
         """Whether new requests must wait until the outstanding ones have ended."""
-        self.has_lost_writes = False
-        """Whether a stream was closed with writes that WAIT had not confirmed."""
+        self.lost_counts: set[tuple[int, ...]] = set()
+        """The `confirmed` counts of the closed streams, until WAIT has taken them."""
         self.overdue: tuple[bytes, ...] = ()
         """The obstacles that have outlasted a request. The rest of its pipeline has waited just as long."""
 
@@ -153,7 +154,8 @@ class Pipeline:
         tunnel = self._tunnels.to(node_id, by_tls=by_tls)
         if isinstance(tunnel, bytes):
             self.replies.give_back(request, tunnel)
-            if request.options is not None and request.options.node_id and not self._tunnels.is_up(node_id):
+            options = request.options
+            if options is not None and options.node_id and self._tunnels.is_gone(node_id, options.slots):
                 request.was_refused = True
                 self.replies.fail(request, tunnel)
             return None
@@ -162,10 +164,13 @@ class Pipeline:
         stream.link = tunnel.open(self._link, stream, by_tls=by_tls)
         return stream
 
+    def probe(self, node_id: str) -> None:
+        self._tunnels.probe(node_id, self._link)
+
     def forget_closed_streams(self) -> None:
         for stream in list(self.streams.values()):
             if stream.is_closed:
-                self.has_lost_writes |= stream.has_unconfirmed_writes
+                self.lost_counts.add(stream.confirmed)
                 del self.streams[stream.node_id]
 
     def _step(self, request: Request) -> None:
@@ -186,6 +191,8 @@ class Pipeline:
             return
         for part in request.parts:
             self._send(part, self._owner_ids)
+        if self._are_optional(request.parts):
+            self.due_ms = self._tunnels.world.now_ms() + _POLL_MS
 
     # The oldest request
 
@@ -254,6 +261,8 @@ class Pipeline:
         """Resends parts in rounds, and returns whether all have ended. The first of them sets the pace and
         the deadline, so that a request backs off only while it makes no progress.
         """
+        if self._are_optional(parts):
+            return self._poll_parts(parts)
         while True:
             first = None
             for part in parts:
@@ -273,6 +282,30 @@ class Pipeline:
                     self._send(part, None)
                 else:
                     self.replies.fail(part, b"".join(first.reply)[1:-2])
+
+    def _are_optional(self, parts: list[Request]) -> bool:
+        if not parts:
+            return False
+        first = parts[0]
+        return first.options is not None and first.options.gives_up is not None
+
+    def _poll_parts(self, parts: list[Request]) -> bool:
+        """Resends or abandons each optional part at its own pace, and returns whether all have ended."""
+        for part in parts:
+            assert part.options is not None and part.options.gives_up is not None
+            if part.is_done or not part.options.gives_up(part.options.node_id):
+                self._resend(part)
+                continue
+            if part.is_sent:
+                self.streams[part.node_id].abandon(part)
+            part.was_refused, part.obstacle = True, self._tunnels.no_answer(part.options.node_id)
+            self.replies.fail(part, part.obstacle)
+        for part in parts:
+            if not part.is_done:
+                due_ms = self._tunnels.world.now_ms() + _POLL_MS
+                self.due_ms = min(self.due_ms or due_ms, due_ms)
+                return False
+        return True
 
     def _resend(self, request: Request) -> None:
         while not (request.is_done or request.is_sent) and self._may_retry(request):

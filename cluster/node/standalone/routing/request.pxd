@@ -3,7 +3,7 @@ cimport cython
 
 @cython.final
 cdef class Options:
-    cdef public object node_id, slots, queued, scripts, before_resend
+    cdef public object node_id, slots, queued, scripts, before_resend, gives_up
 
 
 @cython.final

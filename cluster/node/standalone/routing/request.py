@@ -36,6 +36,8 @@ class Options:
         self.scripts: dict[bytes, bytes] = {}
         """The sources that the node needs, by SHA-1."""
         self.before_resend: Callable[[], None] | None = None
+        self.gives_up: Callable[[str], bool] | None = None
+        """Says whether to do without the reply of `node_id`. The request then ends with `was_refused`."""
 
 
 class Request:
