@@ -87,16 +87,23 @@ __attribute__((cold)) static void __Pyx_AddTraceback(const char *, int, int, con
 """
 """Precedes each module. Every error exit adds a traceback, so GCC moves those exits to pages of their own."""
 
-FULLY_OPTIMIZED = [
+FULLY_OPTIMIZED = (
     *CYTHON,
-    "starling.cluster.engine.engine",
-    "starling.cluster.engine.executor",
+    "starling.cluster.engine.",
+    "starling.cluster.node.",
+    "starling.cluster.replication.",
+    "starling.cluster.server.aof_buffer",
     "starling.cluster.store.keyspace",
     "starling.cluster.store.random_keys",
     "starling.cluster.store.scan",
     "starling.cluster.store.values.geohash",
-]
-"""The modules that run every request, or spend their time in their own loops and arithmetic."""
+    "starling.protocol.aof",
+    "starling.protocol.psync",
+    "starling.protocol.resp.",
+)
+"""The modules that every request passes through, or that spend their time in their own loops and arithmetic.
+Each entry is a prefix of module names.
+"""
 
 LINK_FLAGS = ["-Wl,--sort-section=name"] if sys.platform == "linux" else []
 """Cython names C functions by kind. Sorting them keeps startup code, typed code and Python wrappers on
@@ -185,7 +192,9 @@ class Compile(build_ext):
         if IS_SANITIZED:
             flags += [*SANITIZED_C_FLAGS, f"--param=asan-stack={int(name in STACK_CHECKED)}"]
         elif self._gcc_prelude:
-            flags += ["-include", self._gcc_prelude, *(() if name in FULLY_OPTIMIZED else LIGHT_GCC_FLAGS)]
+            flags += ["-include", self._gcc_prelude]
+            if not name.startswith(FULLY_OPTIMIZED):
+                flags += LIGHT_GCC_FLAGS
         return str(self.compiler.compile([source], self.build_temp, extra_postargs=flags)[0])
 
     def get_ext_fullpath(self, _ext_name: str) -> str:
