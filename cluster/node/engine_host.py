@@ -5,25 +5,20 @@ no I/O themselves.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.autopilot.host import AutopilotHost
-from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.clients.registry import Clients
+from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.acl_file import read_text, would_lose_password
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.config.sources import ConfigSources
-from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic import handshake
-from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.migrate import Transfers
-from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.monitoring.info import NodeInfo
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.data_set import DataSet
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
@@ -48,6 +43,26 @@ class ProcessInfo(NamedTuple):
     multiplexing_api: str = "simulated"
     startup: Startup = Startup((), "", {})
     sources: ConfigSources | None = None
+    restart: Callable[[int], None] = lambda _delay_ms: None
+    """Restarts the process without a shutdown, after a delay in milliseconds."""
+
+
+class Node(Protocol):
+    """The parts of ServerNode that are built on the Server, which in turn is built with its host."""
+
+    server: Server
+    engine: Engine
+    persistence: Persistence
+    clients: Clients
+    replicas: ReplicaLinks
+    failover: CoordinatedFailover
+    transfers: Transfers
+    shutdown_manager: Shutdown
+    config_changes: ConfigChanges
+    info: NodeInfo
+    cluster: ClusterParts | None
+
+    def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
 
 class NodeEngineHost:
@@ -59,17 +74,21 @@ class NodeEngineHost:
     """If set, the process restarts this many milliseconds after the node has stopped (DEBUG RESTART)."""
 
     def __init__(
-        self, world: World, log: Log, options: ServerOptions, background: Background, process: ProcessInfo
+        self,
+        world: World,
+        log: Log,
+        options: ServerOptions,
+        background: Background,
+        process: ProcessInfo,
+        node: Node,
     ) -> None:
+        self._node = node
         self._world = world
         self._log = log
         self._options = options
         self._background = background
         self._converted_ns = self._converted_us = -1
-        self.on_restart: Callable[[int], None] = lambda _delay_ms: None
-        """A callback that restarts the process without a shutdown (DEBUG CRASH-AND-RECOVER). Its argument is
-        the delay in milliseconds.
-        """
+        self._restart = process.restart
         self.executable = process.executable
         self.config_path = process.config_path
         self.os_name = process.os_name
@@ -77,81 +96,46 @@ class NodeEngineHost:
         self.pid = world.pid
         self.run_id = f"{world.random.getrandbits(160):040x}"
 
-    def attach(
-        self,
-        *,
-        server: Server,
-        engine: Engine,
-        data_set: DataSet,
-        rdb: RdbPersistence,
-        aof_rewriter: AofRewriter,
-        replicas: ReplicaLinks,
-        failover: CoordinatedFailover,
-        transfers: Transfers,
-        shutdown: Shutdown,
-        config_changes: ConfigChanges,
-        info: NodeInfo,
-        driver: CoreDriver | None,
-        bus: Bus | None,
-        open_slots: OpenSlots | None,
-        migrations: Migrations | None,
-        autopilot: AutopilotHost | None,
-        replicate_from: Callable[[tuple[str, int] | None], None],
-    ) -> None:
-        """Supplies the components that are built on the Server, which in turn is built with this host."""
-        self._server = server
-        self._engine = engine
-        self._data_set = data_set
-        self._rdb = rdb
-        self._aof_rewriter = aof_rewriter
-        self._replicas = replicas
-        self._failover = failover
-        self._transfers = transfers
-        self._shutdown = shutdown
-        self._config_changes = config_changes
-        self._info = info
-        self._driver = driver
-        self._bus = bus
-        self._open_slots = open_slots
-        self._migrations = migrations
-        self._autopilot = autopilot
-        self._replicate_from = replicate_from
+    @property
+    def _cluster(self) -> ClusterParts:
+        assert self._node.cluster is not None
+        return self._node.cluster
 
     def log(self, level: str, text: str) -> None:
         self._log(level, text)
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
-        has_written, dirty = self._engine.has_queued_writes(), self._server.dirty
+        has_written, dirty = self._node.engine.has_queued_writes(), self._node.server.dirty
 
         def check_writes() -> None:
             # A replica does not add its own writes to the stream, so its offset would conceal them.
-            if has_written or self._server.dirty != dirty:
+            if has_written or self._node.server.dirty != dirty:
                 self._force_full_syncs()
 
-        self._replicate_from(primary)
+        self._node.replicate_from(primary)
         if primary is not None:
-            self._engine.after_request(check_writes)
+            self._node.engine.after_request(check_writes)
 
     def rebuild_copies(self) -> None:
         self._log("warning", "A partial write could not be propagated. Rebuilding the replicas and the AOF.")
-        self._server.aof_buffer.gaps += 1
+        self._node.server.aof_buffer.gaps += 1
         # A replica that fails to apply a command asks for a full sync by itself.
-        if self._server.replication.primary is None:
-            self._engine.after_request(self._force_full_syncs)
-            self._engine.after_request(self._server.slot_state.on_loaded)
+        if self._node.server.replication.primary is None:
+            self._node.engine.after_request(self._force_full_syncs)
+            self._node.engine.after_request(self._node.server.slot_state.on_loaded)
 
     def _force_full_syncs(self) -> None:
-        self._server.replication.change_replication_id()
-        self._replicas.drop_replicas()
+        self._node.server.replication.change_replication_id()
+        self._node.replicas.drop_replicas()
 
     def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
-        return self._shutdown.begin(save=save, now=now, force=force, failover=failover)
+        return self._node.shutdown_manager.begin(save=save, now=now, force=force, failover=failover)
 
     def usage(self) -> Usage:
         return self._world.usage()
 
     def reset_statistics(self) -> None:
-        self._info.reset_statistics()
+        self._node.info.reset_statistics()
 
     def allocated(self, *, force: bool = False) -> Allocated:
         return self._world.allocated(force=force)
@@ -172,23 +156,25 @@ class NodeEngineHost:
         return self._converted_us
 
     def abort_shutdown(self) -> bool:
-        return self._shutdown.abort()
+        return self._node.shutdown_manager.abort()
 
     @property
     def is_shutting_down(self) -> bool:
-        return self._shutdown.is_waiting
+        return self._node.shutdown_manager.is_waiting
 
     def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
-        self._shutdown.on_abort(call)
+        self._node.shutdown_manager.on_abort(call)
 
     def save(self) -> str | None:
-        return self._rdb.save()
+        return self._node.persistence.rdb.save()
 
     def save_in_background(self, *, may_wait: bool) -> str:
-        return self._rdb.request_bgsave(may_wait=may_wait, is_nested=self._engine.is_nested())
+        return self._node.persistence.rdb.request_bgsave(
+            may_wait=may_wait, is_nested=self._node.engine.is_nested()
+        )
 
     def cancel_background_save(self) -> str:
-        rdb = self._rdb
+        rdb = self._node.persistence.rdb
         if rdb.is_saving:
             rdb.stop()
             return "Background saving cancelled"
@@ -198,16 +184,16 @@ class NodeEngineHost:
         return "ERR Background saving is currently not in progress or scheduled"
 
     def all_flushed(self, *, from_stream: bool) -> None:
-        self._rdb.flushed(saves_now=not from_stream)
+        self._node.persistence.rdb.flushed(saves_now=not from_stream)
 
     def rewrite_append_only_file(self) -> str:
-        return self._aof_rewriter.request_rewrite(is_nested=self._engine.is_nested())
+        return self._node.persistence.aof_rewriter.request_rewrite(is_nested=self._node.engine.is_nested())
 
     def load_append_only_file(self) -> str | None:
-        return self._data_set.load_append_only_file()
+        return self._node.persistence.data_set.load_append_only_file()
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
-        return self._data_set.reload(saves=saves, flushes=flushes)
+        return self._node.persistence.data_set.reload(saves=saves, flushes=flushes)
 
     def soon(self, call: Callable[[], None]) -> None:
         self._world.call_at(self._world.now_ms(), call)
@@ -216,61 +202,59 @@ class NodeEngineHost:
         self._background.add(job)
 
     def migrate(self, session: Session, request: Migration) -> None:
-        self._transfers.start(session, request)
+        self._node.transfers.start(session, request)
 
     @property
     def migrations(self) -> Migrator:
-        assert self._migrations is not None
-        return self._migrations
+        return self._cluster.migrations
 
     def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
-        assert self._autopilot is not None
-        self._autopilot.change(change, done)
+        self._cluster.autopilot.change(change, done)
 
     def when_config_saved(self, done: Callable[[str], None]) -> None:
-        driver = self._driver
-        assert driver is not None
+        driver = self._cluster.driver
         # The core's effects must not run in the middle of a request.
         self._world.call_at(self._world.now_ms(), lambda: driver.when_saved(lambda: done(driver.save_error)))
 
     def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
-        assert self._open_slots is not None
-        return self._open_slots.setslot_done(session, slot, wait_ms, may_wait=not self._engine.is_nested())
+        return self._cluster.open_slots.setslot_done(
+            session, slot, wait_ms, may_wait=not self._node.engine.is_nested()
+        )
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
-        self._failover.begin(target, timeout_ms=timeout_ms, forces=forces)
+        self._node.failover.begin(target, timeout_ms=timeout_ms, forces=forces)
 
     def abort_failover(self) -> None:
-        self._failover.abort("Failover manually aborted")
+        self._node.failover.abort("Failover manually aborted")
 
     def handle_sync_command(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        if self._migrations is not None and kind == "REPLCONF" and handshake.is_request(argv):
-            return self._migrations.handle(session, argv)
-        return self._replicas.attach(session, kind, argv)
+        if self._node.cluster is not None and kind == "REPLCONF" and handshake.is_request(argv):
+            return self._cluster.migrations.handle(session, argv)
+        return self._node.replicas.attach(session, kind, argv)
 
     def option_changed(self, name: str) -> None:
-        self._config_changes.apply(name)
+        self._node.config_changes.apply(name)
 
     def read_users(self) -> str:
         return read_text(self._world.files, self._options.aclfile)
 
     def write_users(self, text: str) -> None:
-        if self._server.sharing is not None:
-            self._server.sharing.before_saving()
+        if self._node.server.sharing is not None:
+            self._node.server.sharing.before_saving()
         self._world.files.write_atomically(self._options.aclfile, text.encode(errors="surrogateescape"))
-        if self._server.sharing is not None:
-            self._server.sharing.after_saving(directives=False, users=True)
+        if self._node.server.sharing is not None:
+            self._node.server.sharing.after_saving(directives=False, users=True)
 
     def secret(self, size_bytes: int) -> bytes:
         return self._world.secret(size_bytes)
 
     def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
         # Users from an ACL file are saved by ACL SAVE instead.
-        lines = () if self._options.aclfile else self._server.users.saved_lines()
+        lines = () if self._options.aclfile else self._node.server.users.saved_lines()
         self._options.user = tuple(tuple(line.split(" ")) for line in lines)
-        sharing = self._server.sharing if self.config_path else None
+        sharing = self._node.server.sharing if self.config_path else None
         options = self._options if sharing is None else sharing.before_saving()
-        if self.config_path and would_lose_password(self._server.users, self._world.files, options):
+        if self.config_path and would_lose_password(self._node.server.users, self._world.files, options):
             return "The ACL file lacks the new requirepass, and would override it. Run ACL SAVE first"
         error = config_file.rewrite(
             self._world.files, self.config_path, options, include_defaults=include_defaults
@@ -284,9 +268,9 @@ class NodeEngineHost:
 
     def restart(self, delay_ms: int, *, gracefully: bool) -> bool:
         if not gracefully:
-            self.on_restart(delay_ms)
+            self._restart(delay_ms)
             return False
-        if self._engine.is_nested():
+        if self._node.engine.is_nested():
             self._log("warning", "Can't restart inside a transaction, which would be saved only in part")
             return False
         self.rewrite_config()  # This does nothing if there is no config file.
@@ -296,21 +280,21 @@ class NodeEngineHost:
         return self.restart_delay_ms is not None
 
     def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
-        if self._bus is not None:
-            self._bus.close_links(host, bus_port, to=to, from_=from_)
+        if self._node.cluster is not None:
+            self._cluster.bus.close_links(host, bus_port, to=to, from_=from_)
 
     def bus_link_count(self) -> int:
-        return self._bus.link_count() if self._bus is not None else 0
+        return self._cluster.bus.link_count() if self._node.cluster is not None else 0
 
     def bus_links(self) -> list[BusLink]:
-        return self._bus.describe() if self._bus is not None else []
+        return self._cluster.bus.describe() if self._node.cluster is not None else []
 
     def socket_state(self, session: Session) -> SocketState:
-        return self._info.socket_state(session)
+        return self._node.info.socket_state(session)
 
     def is_closing(self, session: Session) -> bool:
-        connection = self._info.clients.of(session)
+        connection = self._node.clients.of(session)
         return connection is not None and connection.is_closing()
 
     def info_fields(self, section: str) -> dict[str, str | int]:
-        return self._info.fields(section)
+        return self._node.info.fields(section)

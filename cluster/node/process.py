@@ -159,10 +159,11 @@ def _prepare_process(options: ServerOptions, log_path: str) -> str:
 
 
 def _open_log(options: ServerOptions, write: Callable[[str], None]) -> Log:
-    log = Log(write, lambda: time.time_ns() // 1_000_000, os.getpid())
-    log.configure(options)
+    forward = None
     if options.syslog_enabled:
-        log.forward = Syslog(options.syslog_socket, options.syslog_ident, options.syslog_facility).send
+        forward = Syslog(options.syslog_socket, options.syslog_ident, options.syslog_facility).send
+    log = Log(write, lambda: time.time_ns() // 1_000_000, os.getpid(), forward)
+    log.configure(options)
     return log
 
 
@@ -198,18 +199,17 @@ def _describe_process(config_path: str, startup: Startup, sources: ConfigSources
         multiplexing_api=MULTIPLEXING_API,
         startup=startup,
         sources=sources,
+        restart=partial(_restart, startup),
     )
 
 
 def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, process: ProcessInfo) -> int:
-    startup = process.startup
     _allow_clients(world, options, log)
     if not options.cluster_enabled and (options.cluster_seeds or options.cluster_shards):
         log("warning", "WARNING cluster-seeds and cluster-shards are ignored without 'cluster-enabled yes'")
     try:
         load_libraries([path for (path,) in options.load_library], log)
         node = ServerNode(world, options, log=log, service=service, process=process)
-        node.engine_host.on_restart = partial(_restart, startup)
         _limit_gc(world)
         _handle_signals(world, node)
         node.start(lambda: _announce(world, options, node.log), _freeze_gc)
@@ -218,14 +218,14 @@ def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, p
         log("warning", str(error))
         world.close()
         return 1
-    if node.driver is not None:
-        KeepAlive(world, log, node.server, node.driver, node.data_set).start()
+    if node.cluster is not None:
+        KeepAlive(world, log, node.server, node.cluster.driver, node.persistence.data_set).start()
     try:
         exit_code = world.run()
     finally:
         stop_busy_timer()
     if node.engine_host.restart_delay_ms is not None:
-        _restart(startup, node.engine_host.restart_delay_ms)
+        process.restart(node.engine_host.restart_delay_ms)
     return exit_code
 
 

@@ -325,7 +325,7 @@ class Run:
                 self._expect_equal("replica", host, described(self._source(host)), described(host))
         if self._is_streaming() and _is_comparable(self._owner()) and not self._export._lag_bytes():
             target, original = self._target(), described(self._owner())
-            if any(task.is_running for task in target.node.migrations.tasks()):
+            if any(task.is_running for task in target.node.cluster.migrations.tasks()):
                 self._expect_equal("migration target", target, original, _imported(target, original, now_ms))
 
     def compare_aof(self, step: Step) -> None:
@@ -333,16 +333,16 @@ class Run:
         self._note_successes()
         host = self._host(step)
         node = host.node
-        if node.aof.state != ON or not _is_comparable(host):
+        if node.persistence.aof.state != ON or not _is_comparable(host):
             return
-        node.aof.flush(force=True)
+        node.persistence.aof.flush(force=True)
         simulation, disk = Simulation(0), SimDisk()
         simulation.now_us = self.simulation.now_us + 2_000_000
         disk.contents = dict(host.disk.contents)
         world = SimWorld(simulation, Network(simulation), host.host, disk, 0)
         copy, loaded = ServerNode(world, self._cluster.options()), []
         now_ms = simulation.now_ms
-        copy.data_set.load(lambda error: loaded.append(error or contents(copy.server, now_ms)))
+        copy.persistence.data_set.load(lambda error: loaded.append(error or contents(copy.server, now_ms)))
         simulation.run_until(lambda: bool(loaded), TIMEOUT_MS)
         self._check_log(world)
         self._expect_equal("AOF", host, contents(node.server, now_ms), loaded[0])

@@ -20,9 +20,7 @@ from starling.cluster.node.autopilot.mover import Mover
 from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic.manager import Migrations
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.data_set import DataSet
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -35,14 +33,11 @@ SYNCED_LAG_S = 2
 class AutopilotHost:
     def __init__(
         self,
-        *,
         world: World,
         server: Server,
         core: Core,
         engine: Engine,
-        data_set: DataSet,
-        rdb: RdbPersistence,
-        aof_rewriter: AofRewriter,
+        persistence: Persistence,
         migrations: Migrations,
         background: Background,
         shutdown: Shutdown,
@@ -51,11 +46,11 @@ class AutopilotHost:
         self._server = server
         self._core = core
         self._engine = engine
-        self._data_set = data_set
-        self._aof_rewriter = aof_rewriter
+        self._data_set = persistence.data_set
+        self._aof_rewriter = persistence.aof_rewriter
         self._migrations = migrations
         self._shutdown = shutdown
-        self._meter = UsageMeter(world, server, core, rdb, migrations, background)
+        self._meter = UsageMeter(world, server, core, persistence.rdb, migrations, background)
         self._mover = Mover(world, server, core, migrations, background, self._meter)
         self._status = NodeStatus()
         self._request_ids = count(1)

@@ -95,7 +95,14 @@ Receive = Callable[[Address, Message], None]
 class Bus:
     """Sends and receives bus messages over UDP and TCP. `receive` gets each valid one and its source."""
 
-    def __init__(self, world: World, log: Log, receive: Receive) -> None:
+    def __init__(
+        self,
+        world: World,
+        log: Log,
+        receive: Receive,
+        on_refused: Callable[[Address], None] = lambda _: None,
+        accept_relay: Callable[[], Endpoint | None] = lambda: None,
+    ) -> None:
         self.stats = BusStats()
         self.port = 0
         self.sendbuf_limit = 0
@@ -104,9 +111,9 @@ class Bus:
         """The `cluster-secret` values and the encryption keys for UDP datagrams, or None if the bus is not
         encrypted.
         """
-        self.on_refused: Callable[[Address], None] = lambda _: None
+        self.on_refused = on_refused
         """Called when nothing listens at the address to which a link was opened."""
-        self.accept_relay: Callable[[], Endpoint | None] = lambda: None
+        self._accept_relay = accept_relay
         """Returns the handler for a connection that will carry relayed clients, or None to refuse it."""
         self.now_ms = world.now_ms
         self._world = world
@@ -411,7 +418,7 @@ class Bus:
             self._receive(source, message)
 
     def hand_to_relay(self, link: Link) -> bool:
-        endpoint = self.accept_relay()
+        endpoint = self._accept_relay()
         if endpoint is not None:
             self._world.transfer(link, endpoint)
         return endpoint is not None

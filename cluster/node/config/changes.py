@@ -5,23 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from starling.cluster.core.core import Core
-from starling.cluster.core.settings import Settings
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.ports import PORT_DIRECTIVES, ClientPorts, StartError
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.config.core_settings import update_settings
 from starling.cluster.node.config.tls_files import TlsFiles, TlsHost
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.data_proof import DataProof
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
-from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
-from starling.cluster.node.standalone.port import StandalonePort
-from starling.cluster.node.world import World
-from starling.cluster.spec.options import ServerOptions
 
 DESCRIPTORS_RESERVED = 32
 """The number of file descriptors needed in addition to maxclients, for files, the cluster bus and outgoing
@@ -54,21 +45,11 @@ _CORE_DIRECTIVES = frozenset(
 class ConfigHost(TlsHost, Protocol):
     """The components of a node that configuration changes affect."""
 
-    world: World
-    log: Log
-    options: ServerOptions
     service: Service
-    settings: Settings
-    bus_port: int
-    core: Core | None
-    bus: Bus | None
     write_acks: WriteAcks
-    rdb: RdbPersistence
-    aof_rewriter: AofRewriter
-    data_proof: DataProof | None
+    persistence: Persistence
     clients: Clients
     ports: ClientPorts
-    standalone: StandalonePort | None
 
 
 class ConfigChanges:
@@ -92,9 +73,8 @@ class ConfigChanges:
         """Applies a directive after CONFIG SET has changed it. Raises OSError if, for example, the new port
         or directory is unavailable; the old one then stays in use.
         """
-        proof = self._host.data_proof
-        if proof is not None:
-            proof.apply_settings(leaves_folder=name == "dir")
+        if self._host.cluster is not None:
+            self._host.cluster.data_proof.apply_settings(leaves_folder=name == "dir")
         self._apply(name)
         self._on_applied()
         self._host.server.replication.note_settings()
@@ -105,14 +85,14 @@ class ConfigChanges:
             host.log.configure(options)
         elif name == "appendonly":
             if options.appendonly:
-                host.aof_rewriter.switch_on()
+                host.persistence.aof_rewriter.switch_on()
             else:
-                host.aof_rewriter.switch_off()
+                host.persistence.aof_rewriter.switch_off()
         elif name in ("save", "stop-writes-on-bgsave-error"):
-            host.rdb.update_write_refusal()
+            host.persistence.rdb.update_write_refusal()
         elif name == "dir":
             options.dir = host.world.files.enter(options.dir)
-            host.aof_rewriter.dir_changed()
+            host.persistence.aof_rewriter.dir_changed()
         elif name == "tcp-keepalive":
             host.world.keepalive_s = options.tcp_keepalive
         elif name == "bind-source-addr":
@@ -130,26 +110,25 @@ class ConfigChanges:
         host.service.option_changed(name)
 
     def _apply_to_network(self, name: str) -> None:
-        host = self._host
+        host, cluster = self._host, self._host.cluster
         if conflict := host.options.standalone_conflict():
             raise OSError(conflict)
         self._tls.option_changed(name)
         if name in PORT_DIRECTIVES or name == "bind":
             host.ports.move(name)
-        if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
-            host.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
-            if host.standalone is not None:
-                host.standalone.reauthenticate()
-        if name == "cluster-link-sendbuf-limit" and host.bus is not None:
-            host.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
-        if host.bus is not None and host.options.bus_port() != host.bus_port:
+        if name in ("cluster-secret", "tls-cluster") and cluster is not None:
+            cluster.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
+            cluster.standalone.reauthenticate()
+        if name == "cluster-link-sendbuf-limit" and cluster is not None:
+            cluster.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
+        if cluster is not None and host.options.bus_port() != cluster.bus_port:
             # The bus keeps the port that peers know. Pinning cluster-port lets CONFIG REWRITE preserve it
             # across a restart too.
-            host.options.cluster_port = host.bus_port
+            host.options.cluster_port = cluster.bus_port
         if name.startswith(("cluster-", "standalone-", "sentinel-")) or name in _CORE_DIRECTIVES:
-            update_settings(host.settings, host.options, host.bus_port)
-            if host.core is not None:
-                host.core.settings_changed(host.world.now_ms())
+            if cluster is not None:
+                update_settings(cluster.core.settings, host.options, cluster.bus_port)
+                cluster.core.settings_changed(host.world.now_ms())
             # Apply at once: a client that has just enabled write acks relies on them for its next request.
             host.write_acks.tick(host.world.now_ms())
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from starling.cluster.core.core import Core
 from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.persistence.data_proof import DataProof
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import TlsError, World
@@ -20,13 +22,24 @@ reload adds two intervals.
 """
 
 
+class Cluster(Protocol):
+    """The ClusterParts that directives affect. They are built later, because they apply shared directives."""
+
+    core: Core
+    bus: Bus
+    bus_port: int
+    standalone: StandalonePort
+    data_proof: DataProof
+
+
 class TlsHost(Protocol):
     world: World
     log: Log
     options: ServerOptions
     server: Server
-    bus: Bus | None
-    standalone: StandalonePort | None
+
+    @property
+    def cluster(self) -> Cluster | None: ...
 
 
 class TlsFiles:
@@ -95,7 +108,6 @@ class TlsFiles:
             self._host.log("notice", "The TLS files work again, and are in use.")
 
     def _reauthenticate(self) -> None:
-        if self._host.bus is not None:
-            self._host.bus.reauthenticate()
-        if self._host.standalone is not None:
-            self._host.standalone.reauthenticate()
+        if self._host.cluster is not None:
+            self._host.cluster.bus.reauthenticate()
+            self._host.cluster.standalone.reauthenticate()

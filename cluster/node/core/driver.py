@@ -87,6 +87,8 @@ class CoreHost(FailureLog, Protocol):
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None: ...
 
+    def save_failed(self) -> None: ...
+
     def data_discarded(self) -> None: ...
 
     def set_data_aside(self, old_id: str) -> None: ...
@@ -119,21 +121,21 @@ class CoreDriver:
     sends its messages and writes nodes.conf. A single timer is kept at its next deadline.
     """
 
-    def __init__(self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str) -> None:
+    def __init__(
+        self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str, settled_inputs: Count
+    ) -> None:
         self._world = world
         self._core = core
         self._bus = bus
         self._host = host
         self._files = StateFiles(world, core, bus, host, config_file, self._saved)
         bus.identify(core.me.node_id)
-        bus.on_refused = lambda to: self._report(ConnectionRefused(to.host, to.port))
-        self.on_save_failed: Callable[[], None] = lambda: None
         self._timer: Timer | None = None
         self._due_ms: int | None = None
         self._resumes_ms = 0
         self._role: RoleChanged | None = None
         self._settling = False
-        self.settled_inputs = Count(-1)
+        self._settled_inputs = settled_inputs
         """The value of `Core.inputs` after the last settle(), or -1 while work is deferred."""
         self._stopped = False
         self._is_busy = self._has_deferred = self._is_loading = False
@@ -202,7 +204,7 @@ class CoreDriver:
     def _saved(self, report: ConfigSaved | ConfigSaveFailed | SharedSaved) -> None:
         self.settle()  # A Persist that is still queued is not covered by this save.
         if isinstance(report, ConfigSaveFailed):
-            self.on_save_failed()  # The core must know first that this node is sick.
+            self._host.save_failed()  # The core must know first that this node is sick.
             self._report(report)
         elif isinstance(report, SharedSaved) or (
             self._files.writer.is_durable and not self._core.outbox.is_durable
@@ -250,7 +252,7 @@ class CoreDriver:
         if self._settling or self._stopped or self._is_loading:
             return
         if not self._has_deferred:
-            self._has_deferred, self.settled_inputs.value = True, -1
+            self._has_deferred, self._settled_inputs.value = True, -1
             self._world.call_at(self._world.now_ms(), self.catch_up)
         self._is_busy = True
         try:
@@ -324,7 +326,7 @@ class CoreDriver:
         finally:
             self._settling = False
         self._set_timer()
-        self.settled_inputs.value = -1 if self._has_deferred else self._core.inputs.value
+        self._settled_inputs.value = -1 if self._has_deferred else self._core.inputs.value
 
     def stop(self) -> None:
         """Stops all gossip and failover activity at shutdown: no further message is handled or sent."""
@@ -387,6 +389,9 @@ class CoreDriver:
 
     def _resolve_seed(self, effect: ResolveSeed) -> None:
         self._world.resolve(effect.name, lambda hosts: self._report(SeedResolved(effect.name, hosts)))
+
+    def refused(self, to: Address) -> None:
+        self._report(ConnectionRefused(to.host, to.port))
 
     def _report(self, report: ServerReport | SharedSaved) -> None:
         if not self._stopped:

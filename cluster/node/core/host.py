@@ -4,10 +4,10 @@ passes in bus messages and the replication status, and applies the core's decisi
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
+from starling.cluster.core.core import Core
 from starling.cluster.core.data.autopilot_io import AutopilotEffect
 from starling.cluster.core.data.shared_io import SharedEffect
 from starling.cluster.core.effects import Address, ClusterEvent, Deliver
@@ -21,12 +21,12 @@ from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.migration.keys.stray_keys import StrayKeys
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.data_set import DataSet
-from starling.cluster.node.persistence.set_aside import DataArchiver
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.manager import SharedManager
+from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
@@ -36,8 +36,15 @@ from starling.protocol.gossip.messages import LastWrite, Message, PauseRequest
 
 
 class NodeControl(Protocol):
-    """The actions that span the whole node. ServerNode documents them."""
+    """The parts of ServerNode that the core's decisions affect, and the actions that span all of them."""
 
+    world: World
+    log: Log
+    server: Server
+    engine: Engine
+    write_acks: WriteAcks
+    persistence: Persistence
+    stuck_scripts: StuckScripts
     replicas: ReplicaLinks
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
@@ -48,48 +55,32 @@ class NodeControl(Protocol):
 
     def fatal(self, text: str) -> None: ...
 
+    def save_failed(self) -> None: ...
+
+
+class Cluster(Protocol):
+    """The ClusterParts, whose driver is built with this host."""
+
+    driver: CoreDriver
+    open_slots: OpenSlots
+    migrations: Migrations
+    autopilot: AutopilotHost
+    standalone: StandalonePort
+    shared: SharedManager
+
 
 class NodeCoreHost:
     """Applies the decisions of the gossip and failover state machine, such as role changes and lost slots, to
     command execution and replication.
     """
 
-    def __init__(
-        self,
-        *,
-        world: World,
-        log: Log,
-        server: Server,
-        engine: Engine,
-        write_acks: WriteAcks,
-        data_set: DataSet,
-        aof: AofWriter,
-        archiver: DataArchiver,
-        open_slots: OpenSlots | None,
-        migrations: Migrations | None,
-        autopilot: AutopilotHost | None,
-        stuck_scripts: StuckScripts,
-        control: NodeControl,
-    ) -> None:
-        self._world = world
-        self._log = log
-        self._server = server
-        self._engine = engine
-        self._write_acks = write_acks
-        self._data_set = data_set
-        self._aof = aof
-        self._archiver = archiver
-        self._open_slots = open_slots
-        self._migrations = migrations
-        self._autopilot = autopilot
-        self._stuck_scripts = stuck_scripts
-        self._control = control
-        self._stray_keys = StrayKeys(world, log, server, engine)
-        self.driver: CoreDriver | None = None
-        """The driver that calls this host, set once it has been created."""
-        self.on_serving_changed: Callable[[], None] = lambda: None
-        """Called when the primary may have changed, before any client learns of that."""
-        self.on_shared_effect: Callable[[SharedEffect], None] = lambda _effect: None
+    def __init__(self, node: NodeControl, core: Core, cluster: Cluster) -> None:
+        self._control, self._core, self._cluster = node, core, cluster
+        self._world, self._log, self._server, self._engine = node.world, node.log, node.server, node.engine
+        self._write_acks, self._stuck_scripts = node.write_acks, node.stuck_scripts
+        self._data_set, self._aof = node.persistence.data_set, node.persistence.aof
+        self._archiver = node.persistence.archiver
+        self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
 
     def receive(self, source: Address, message: Message) -> None:
         """Passes a cluster bus message to the gossip and failover state machine, unless DEBUG
@@ -108,11 +99,12 @@ class NodeCoreHost:
             return
         # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet. But a copy
         # of this node must not take its id meanwhile.
-        if self.driver is not None and (self._data_set.is_loaded or type(message) is IdStatus):
+        if self._data_set.is_loaded or type(message) is IdStatus:
             self._server.clock.refresh()
             if type(message) is LastWrite:
-                self.driver.tick()  # The core compares it with the present offset and state of the link.
-            self.driver.receive(source, message)
+                # The core compares it with the present offset and state of the link.
+                self._cluster.driver.tick()
+            self._cluster.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:
         """Returns this node's replication offset and link state, which determine whether it may stand in a
@@ -144,7 +136,7 @@ class NodeCoreHost:
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """Starts replicating from `primary`, or promotes this node if it is None."""
-        self.on_serving_changed()
+        self._cluster.standalone.primary_changed()
         self._engine.when_idle(lambda: self._control.replicas.after_load(lambda: self._change_role(primary)))
 
     def _change_role(self, primary: tuple[str, int] | None) -> None:
@@ -159,17 +151,15 @@ class NodeCoreHost:
 
     def data_doubted(self, state: DataState) -> None:
         """Lets this primary compare its data with its replicas', as after a restart."""
-        core, replication = self._server.core, self._server.replication
+        core, replication = self._core, self._server.replication
 
         def run() -> None:
-            if core is None or self.driver is None:
-                return
             if replication.primary is None:
                 replication.pinned = replication.position()
             data = replace(describe_data(self._server), state=state)
             core.execute(self._world.now_ms(), DataDescribed(data))
             self._control.replicas.drop_replicas()
-            self.driver.settle()
+            self._cluster.driver.settle()
 
         self._engine.when_idle(run)
 
@@ -182,12 +172,12 @@ class NodeCoreHost:
 
     def set_data_aside(self, old_id: str) -> None:
         """Moves the data files of this removed node out of the way, and reports the outcome to the core."""
-        core = self._server.core
+        core = self._core
 
         def run() -> None:
-            if core is not None and self.driver is not None and core.management.retired_id == old_id:
+            if core.management.retired_id == old_id:
                 core.execute(self._world.now_ms(), DataSetAside(self._archiver.set_aside(old_id)))
-                self.driver.settle()
+                self._cluster.driver.settle()
 
         self._engine.when_idle(run)
 
@@ -195,38 +185,29 @@ class NodeCoreHost:
         """Called when slot ownership or the cluster state (ok or fail) has changed. Re-checks delayed
         requests and sharded Pub/Sub subscribers, which may now have to be served or redirected.
         """
-        self.on_serving_changed()
-        if (
-            self._data_set.is_loaded
-            and self._server.core is not None
-            and self._server.core.replication.acts_as_primary
-        ):
+        self._cluster.standalone.primary_changed()  # This must come before any client learns of it.
+        if self._data_set.is_loaded and self._core.replication.acts_as_primary:
             self._server.replication.pinned = None
         self._server.refresh()
-        if self._open_slots is not None:
-            self._open_slots.update()
+        self._cluster.open_slots.update()
         self.migrations_changed()
         self._server.maintenance.flush()
         self._server.sentinel.flush()
-        if self._server.sharing is not None:
-            self._server.sharing.sync_libraries()
+        self._cluster.shared.sync_libraries()
         self._engine.serving_changed()
 
     def migrations_changed(self) -> None:
         """Applies a change in the state of atomic slot migrations, such as which slots are hidden."""
-        if self._migrations is not None:
-            self._migrations.update()
+        self._cluster.migrations.update()
 
     def migration_ended(self, migration_id: str, error: str) -> None:
-        if self._migrations is not None:
-            self._migrations.ended(migration_id, error)
+        self._cluster.migrations.ended(migration_id, error)
 
     def autopilot_effect(self, effect: AutopilotEffect) -> None:
-        if self._autopilot is not None:
-            self._autopilot.execute(effect)
+        self._cluster.autopilot.execute(effect)
 
     def shared_effect(self, effect: SharedEffect) -> None:
-        self.on_shared_effect(effect)
+        self._cluster.shared.execute(effect)
 
     def in_sync_changed(self) -> None:
         """Re-checks the replies and requests that wait for replica acks, after a change in the set of
@@ -258,6 +239,9 @@ class NodeCoreHost:
     def pause_writes(self, until_ms: int) -> None:
         self._stuck_scripts.failover_paused(bool(until_ms))
         self._control.pause_writes(until_ms)
+
+    def save_failed(self) -> None:
+        self._control.save_failed()
 
     def log(self, level: str, text: str) -> None:
         self._log(level, text)

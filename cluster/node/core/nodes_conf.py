@@ -29,7 +29,6 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
     file. Raises StartError if the file is locked, unreadable, corrupt or of the other kind of cluster.
     """
     files, name = world.files, options.cluster_config_file
-    settings.secret = world.secret
     try:
         # Lock a separate file, because nodes.conf itself is replaced on every change.
         if not files.lock(f"{name}.lock"):

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Protocol
 
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -23,29 +21,29 @@ STALL_CHECKS = 3
 """How many checks in a row must see a stall. A long command keeps threads and children from reporting."""
 
 
-class HealthHost(Protocol):
-    """The parts of ServerNode that can make it sick."""
+class Driver(Protocol):
+    """What the CoreDriver knows about nodes.conf, whose save takes two fsyncs."""
+
+    @property
+    def save_error(self) -> str: ...
+
+    @property
+    def save_pending_ms(self) -> int: ...
+
+    def tick(self) -> None: ...
+
+
+@dataclass(repr=False, eq=False)
+class HealthCheck:
+    """Keeps `Server.health` and `Server.sickness` up to date."""
 
     world: World
     log: Log
     server: Server
-    rdb: RdbPersistence
-    aof: AofWriter
-    aof_rewriter: AofRewriter
+    persistence: Persistence
     stuck_scripts: StuckScripts
-
-
-class HealthCheck:
-    """Keeps `Server.health` and `Server.sickness` up to date."""
-
-    def __init__(self, node: HealthHost) -> None:
-        self._node = node
-        self._stalled_checks = 0
-        self.config_error: Callable[[], str] = lambda: ""
-        """Returns why nodes.conf cannot be written, or ""."""
-        self.config_pending_ms: Callable[[], int] = lambda: 0
-        """Returns how long the save of nodes.conf, which takes two fsyncs, has been running."""
-        self.on_changed: Callable[[], None] = lambda: None
+    driver: Driver | None
+    _stalled_checks = 0
 
     def tick(self) -> None:
         self._stalled_checks = self._stalled_checks + 1 if self._stall() else 0
@@ -55,29 +53,30 @@ class HealthCheck:
         """A shared setting can cure all nodes at once. A primary that waited for its cron could still hand
         over to a replica whose cron came first.
         """
-        server = self._node.server
+        server = self.server
         if server.health.is_sick and server.replication.primary is None:
-            self._node.world.call_soon(self.update)
+            self.world.call_soon(self.update)
 
     def update(self) -> None:
-        server, before = self._node.server, self._node.server.health
+        server, before = self.server, self.server.health
         server.health, server.sickness = self._diagnose()
         if server.health is not before:
             text = f"sick: {server.sickness}" if server.sickness else "healthy again"
-            self._node.log("warning", f"This node is {text}.")
-            self.on_changed()
+            self.log("warning", f"This node is {text}.")
+            if self.driver is not None:
+                self.driver.tick()
 
     def _diagnose(self) -> tuple[NodeHealth, str]:
-        node, server = self._node, self._node.server
-        if node.stuck_scripts.is_stuck:
+        files, server = self.persistence, self.server
+        if self.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
         if server.replication.data.state is DataState.TORN:
             return NodeHealth.SCRIPT_STUCK, "its data has the partial writes of a script until a full sync"
-        if error := server.aof_buffer.error or node.aof_rewriter.first_base_error:
+        if error := server.aof_buffer.error or files.aof_rewriter.first_base_error:
             return NodeHealth.AOF_FAILED, f"the AOF cannot be written ({error})"
         if server.save_failed:
-            return NodeHealth.SAVE_FAILED, f"the last BGSAVE failed ({node.rdb.last_error})"
-        if error := self.config_error():
+            return NodeHealth.SAVE_FAILED, f"the last BGSAVE failed ({files.rdb.last_error})"
+        if self.driver is not None and (error := self.driver.save_error):
             return NodeHealth.CONFIG_UNSAVED, f"the cluster config file cannot be written ({error})"
         if self._stalled_checks >= STALL_CHECKS and (stall := self._stall()):
             return NodeHealth.DISK_STALLED, stall
@@ -85,15 +84,16 @@ class HealthCheck:
 
     def _stall(self) -> str:
         """Describes the work that has waited too long for the disk, or returns ""."""
-        node, timeout_ms = self._node, self._node.server.options.cluster_node_timeout
-        if node.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
+        files, timeout_ms = self.persistence, self.server.options.cluster_node_timeout
+        if files.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
             return "an fsync of the AOF does not return"
         # Elections and slot moves wait for a primary's durable changes.
-        core = node.server.core
+        core = self.server.core
         is_awaited = core is not None and not core.outbox.is_durable and core.slot_map.can_be_failed_over()
-        if self.config_pending_ms() > (timeout_ms if is_awaited else 2 * max(FSYNC_STALL_MIN_MS, timeout_ms)):
+        pending_ms = self.driver.save_pending_ms if self.driver is not None else 0
+        if pending_ms > (timeout_ms if is_awaited else 2 * max(FSYNC_STALL_MIN_MS, timeout_ms)):
             return "an fsync of the cluster config file does not return"
-        silent_ms = node.aof_rewriter.installing_ms or node.rdb.children.silent_ms
-        if node.rdb.is_busy and silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
+        silent_ms = files.aof_rewriter.installing_ms or files.rdb.children.silent_ms
+        if files.rdb.is_busy and silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
             return "a BGSAVE or AOF rewrite makes no progress"
         return ""

@@ -10,10 +10,7 @@ from typing import Protocol
 from starling.cluster.core.failover.manual import TIMEOUT_MS
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.data_proof import DataProof
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Timer
@@ -33,13 +30,12 @@ class ShutdownHost(HandoverHost, Protocol):
     options: ServerOptions
     service: Service
     write_acks: WriteAcks
-    rdb: RdbPersistence
-    aof: AofWriter
-    aof_rewriter: AofRewriter
-    data_proof: DataProof | None
+    persistence: Persistence
 
     @property
     def is_stopped(self) -> bool: ...
+
+    def close_data_files(self, *, has_snapshot: bool) -> None: ...
 
     def stop(self, exit_code: int) -> None: ...
 
@@ -171,8 +167,8 @@ class Shutdown:
             return None
         try:
             self._log_lag()
-            node.rdb.stop()
-            failure = node.aof_rewriter.stop(force=self._force) or self._save_data()
+            node.persistence.rdb.stop()
+            failure = node.persistence.aof_rewriter.stop(force=self._force) or self._save_data()
         except Exception as error:
             # Writes are paused by now: the node must either exit or resume.
             node.world.report_error("shutdown", error)
@@ -181,9 +177,7 @@ class Shutdown:
             node.log("warning", "Errors trying to shut down the server. Check the logs for more information.")
             self._cancel()
             return failure
-        if node.data_proof is not None:
-            node.data_proof.stop(has_snapshot=self._wants_save)
-        node.aof.stop()
+        node.close_data_files(has_snapshot=self._wants_save)
         node.stop(0)
         node.log("warning", "Redis is now ready to exit, bye bye...")
         return None
@@ -210,7 +204,7 @@ class Shutdown:
             return None
         node.log("notice", "Saving the final RDB snapshot before exiting.")
         node.service.saving()
-        failure = node.rdb.write()
+        failure = node.persistence.rdb.write()
         if failure is None:
             return None
         if self._force:

@@ -15,9 +15,8 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.durability import responsive_replicas
-from starling.cluster.node.persistence.aof import ON, AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.aof import ON
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
@@ -37,22 +36,15 @@ class ImportSaver:
     """Tracks the requests of a primary or a replica."""
 
     def __init__(
-        self,
-        world: World,
-        server: Server,
-        core: Core,
-        engine: Engine,
-        rdb: RdbPersistence,
-        aof: AofWriter,
-        aof_rewriter: AofRewriter,
+        self, world: World, server: Server, core: Core, engine: Engine, persistence: Persistence
     ) -> None:
         self._world = world
         self._server = server
         self._core = core
         self._engine = engine
-        self._rdb = rdb
-        self._aof = aof
-        self._aof_rewriter = aof_rewriter
+        self._rdb = persistence.rdb
+        self._aof = persistence.aof
+        self._aof_rewriter = persistence.aof_rewriter
         self._state = server.slot_state
         self._number = 0
         self._unsaved: list[_Request] = []
@@ -67,13 +59,12 @@ class ImportSaver:
         self._is_awake = False
         self._state.on_keys_arrived = self._keys_arrived
         self._state.on_save_requested = self._add
-        rdb.on_ended = self._wake
 
     def _keys_arrived(self) -> None:
         # The source's MIGRATE may be waiting for the fsync.
         if self._server.aof_buffer.is_open:
             self._aof_bytes = -1
-            self._wake()
+            self.wake()
 
     def request(self) -> int:
         """Starts to save the received keys, and returns a number for is_saved(). Raises CommandRefused."""
@@ -101,7 +92,7 @@ class ImportSaver:
             del self._unsaved[1:]  # Requests must not pile up while the disk is broken.
         self._unsaved.append(request)
         self._state.unsaved_request = self._state.unsaved_request or number
-        self._wake()
+        self.wake()
         return request
 
     def is_saved(self, number: int) -> bool:
@@ -148,7 +139,7 @@ class ImportSaver:
             each for each in self._unconfirmed if not (self._is_on_disk(each) and self._is_on_replicas(each))
         ]
 
-    def _wake(self) -> None:
+    def wake(self) -> None:
         if not self._is_awake:
             self._is_awake = True
             self._world.call_at(self._world.now_ms(), partial(self._engine.when_idle, self.update))

@@ -4,23 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.cluster.core.core import Core
-from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.core.driver import CoreDriver
+from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.lifecycle.shutdown import Shutdown
-from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.migrate import Transfers
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.loading import Loading
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.cron import Cron
 from starling.cluster.node.runtime.defrag import ActiveDefrag
 from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.service import Service
-from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import World
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
@@ -39,27 +32,20 @@ class NodeInfo:
     clients: Clients
     replicas: ReplicaLinks
     transfers: Transfers
-    rdb: RdbPersistence
-    aof: AofWriter
-    aof_rewriter: AofRewriter
-    loading: Loading
+    persistence: Persistence
     shutdown: Shutdown
-    core: Core | None
-    bus: Bus | None
-    driver: CoreDriver | None
-    migrations: Migrations | None
-    standalone: StandalonePort | None
+    cluster: ClusterParts | None
 
     def reset_statistics(self) -> None:
         self.world.reset_fork_stats()
         self.defrag.reset_statistics()
         self.clients.reset_statistics()
-        if self.migrations is not None:
-            self.migrations.reset_statistics()
-        if self.standalone is not None:
-            self.standalone.reset_statistics()
-        self.aof.delayed_syncs = self.errors.count = 0
-        self.rdb.saves = self.aof_rewriter.count = self.aof_rewriter.failures = 0
+        if self.cluster is not None:
+            self.cluster.migrations.reset_statistics()
+            self.cluster.standalone.reset_statistics()
+        files = self.persistence
+        files.aof.delayed_syncs = self.errors.count = 0
+        files.rdb.saves = files.aof_rewriter.count = files.aof_rewriter.failures = 0
 
     def socket_state(self, session: Session) -> SocketState:
         connection = self.clients.of(session)
@@ -68,26 +54,26 @@ class NodeInfo:
         return self.replicas.primary_socket_state() if session.kind is Kind.PRIMARY else SocketState()
 
     def fields(self, section: str) -> dict[str, str | int]:
-        fields, migrations = self._node_fields(section), self.migrations
-        if migrations is not None and section not in ("server", "clients"):
-            fields |= migrations.info_fields(section)
-        if self.standalone is not None:
-            fields |= self.standalone.info_fields(section)
+        fields = self._node_fields(section)
+        if self.cluster is not None:
+            if section not in ("server", "clients"):
+                fields |= self.cluster.migrations.info_fields(section)
+            fields |= self.cluster.standalone.info_fields(section)
         return fields
 
     def _unstored_fields(self) -> dict[str, str | int]:
         """INFO has this too, because the standalone port has no CLUSTER INFO."""
-        if self.core is None or not self.core.shared.unstored.entries:
+        if self.cluster is None or not self.cluster.core.shared.unstored.entries:
             return {}
-        return {"cluster_unstored_settings": ",".join(self.core.shared.unstored.names)}
+        return {"cluster_unstored_settings": ",".join(self.cluster.core.shared.unstored.names)}
 
     def _node_fields(self, section: str) -> dict[str, str | int]:
         if section == "memory":
             return self.defrag.memory_fields()
         if section == "persistence":
-            files = self.rdb.info_fields()
-            files |= self.aof_rewriter.info_fields()
-            files |= self.loading.info_fields()
+            files = self.persistence.rdb.info_fields()
+            files |= self.persistence.aof_rewriter.info_fields()
+            files |= self.persistence.loading.info_fields()
             files |= self._unstored_fields()
             return files
         if section == "clients":
@@ -105,19 +91,18 @@ class NodeInfo:
                 "cluster_loop_lag_ms": self.cron.lag_ms,
                 "cluster_loop_lag_max_ms": self.cron.lag_max_ms,
             }
-            if self.driver is not None:
-                lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
-            if self.core is not None:
-                lags["cluster_node_health"] = self.core.me.health.label
-                lags["cluster_data_state"] = self.core.replication.data.state.label
+            if self.cluster is not None:
+                lags["cluster_config_save_status"] = "ok" if self.cluster.driver.is_config_saved else "err"
+                lags["cluster_node_health"] = self.cluster.core.me.health.label
+                lags["cluster_data_state"] = self.cluster.core.replication.data.state.label
                 lags |= self._unstored_fields()
-            if self.core is not None and self.core.identity.holder_address:
+            if self.cluster is not None and self.cluster.core.identity.holder_address:
                 lags["cluster_node_id_in_use"] = 1
             if sickness := self.clients.server.sickness:
                 lags["cluster_node_sickness"] = " ".join(sickness.split())
-            if self.core is not None and (obstacle := self.core.failover_obstacle):
+            if self.cluster is not None and (obstacle := self.cluster.core.failover_obstacle):
                 lags["cluster_failover_blocked"] = obstacle.value
-            return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags
+            return (self.cluster.bus.stats.info_fields() if self.cluster is not None else {}) | lags
         return {
             **self.clients.traffic.info_fields(),
             **self.defrag.stats_fields(),

@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
+from starling.cluster.node.persistence.saved_writes cimport SavedWrites
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
@@ -18,7 +19,7 @@ cdef class AofWriter:
     cdef str _write_error
     cdef long long _unsynced_bytes
     cdef public long long size_bytes
-    cdef public object on_written
+    cdef readonly SavedWrites saved_writes
     cdef dict __dict__
 
     @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, size=Py_ssize_t)

@@ -20,11 +20,13 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
+from starling.cluster.node.persistence.child_progress import ChildTracker
+from starling.cluster.node.persistence.saved_writes import SavedWrites
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
@@ -52,6 +54,13 @@ class _NextIncrement:
     """Whether a restart may load it. It is then fsynced like the current file, and must miss no write."""
 
 
+class AofHost(Protocol):
+    def aof_synced(self) -> None:
+        """Called when a background fsync has succeeded."""
+
+    def update_data_proof(self) -> None: ...
+
+
 class AofWriter:
     """Writes and fsyncs the current incremental AOF file.
 
@@ -59,7 +68,9 @@ class AofWriter:
     written yet; appends then go to a temporary file that is not in the manifest.
     """
 
-    def __init__(self, world: World, log: Log, server: Server, folder: AofFolder) -> None:
+    def __init__(
+        self, world: World, log: Log, server: Server, folder: AofFolder, children: ChildTracker, host: AofHost
+    ) -> None:
         self._world = world
         self._log = log
         self._server = server
@@ -88,12 +99,8 @@ class AofWriter:
         self.state = OFF
         self.size_bytes = 0
         self.delayed_syncs = 0
-        self.has_child: Callable[[], bool] = lambda: False
-        """Returns whether a forked child is writing a snapshot."""
-        self.on_synced: Callable[[], None] = lambda: None
-        """Called when a background fsync has succeeded."""
-        self.on_base_installed: Callable[[], None] = lambda: None
-        self.on_written: Callable[[], None] = lambda: None
+        self._children, self._host = children, host
+        self.saved_writes = SavedWrites(world, server.core, server.replication) if server.core else None
 
     def record_ids(self) -> None:
         if self._file is not None:
@@ -176,7 +183,7 @@ class AofWriter:
             self.state = ON
             self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
             self.tick()
-            self.on_base_installed()
+            self._host.update_data_proof()
             self._server.replication.on_synced()
 
     def drop_increment(self) -> None:
@@ -299,7 +306,8 @@ class AofWriter:
         self.size_bytes += size
         self._clear_write_error()
         self._sync_if_always()
-        self.on_written()
+        if self.saved_writes is not None:
+            self.saved_writes.written()
 
     def _write_next(self, increment: _NextIncrement) -> None:
         """Writes what the next file lacks. It is ahead if the current one has failed. Raises OSError."""
@@ -327,7 +335,9 @@ class AofWriter:
         server = self._server
         self._loop.aof_ns += spent_ns
         if self._options.latency_monitor_threshold:
-            cause = "pending-fsync" if self._syncing else "active-child" if self.has_child() else "alone"
+            cause = (
+                "pending-fsync" if self._syncing else "active-child" if self._children.is_running else "alone"
+            )
             server.record_latency(f"aof-write-{cause}", spent_ns)
             server.record_latency("aof-write", spent_ns)
 
@@ -387,7 +397,9 @@ class AofWriter:
         return -1 if is_behind else self.annotations.position_offset
 
     def _skips_fsync(self) -> bool:
-        return self._options.no_appendfsync_on_rewrite and self.has_child() and not self.holds_up_acks
+        return (
+            self._options.no_appendfsync_on_rewrite and self._children.is_running and not self.holds_up_acks
+        )
 
     def _write_failed(self, error: Exception) -> None:
         if self.backlog.free_disk():
@@ -497,7 +509,7 @@ class AofWriter:
             if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
                 self._mark_synced(written)
             self._server.replication.on_synced()
-            self.on_synced()
+            self._host.aof_synced()
         if failure:
             self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")
             self._aof_buffer.gaps += 1  # The kernel may drop the pages, and let the next fsync succeed.

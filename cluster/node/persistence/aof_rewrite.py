@@ -59,10 +59,6 @@ class AofRewriter:
         self._folder = aof.folder
         self._rdb = rdb
         self._dir = self._options.dir
-        rdb.is_rewriting = lambda: self.is_running
-        rdb.free_disk = aof.backlog.free_disk
-        rdb.describe_aof = self._describe
-        aof.has_child = lambda: rdb.children.is_running
         self._installer = AofInstaller(world, log, aof.folder)
         self._rewrite: _Rewrite | None = None
         self._began_ms = self._child_ended_ms = 0
@@ -355,7 +351,8 @@ class AofRewriter:
         server, aof = self._server, self._aof
         aof.folder.is_outdated |= bool(server.dirty or server.replication.data_generation or aof.state != OFF)
 
-    def _describe(self) -> dict[bytes, bytes]:
+    def describe(self) -> dict[bytes, bytes]:
+        """Returns the auxiliary fields by which a restart compares an RDB file with the AOF, if any."""
         self._note_changes()
         return describe_aof(self._aof, len(self._server.aof_buffer.pending))
 

@@ -15,7 +15,6 @@ from starling.cluster.core.server_reports import DataLoaded, DataSaved
 from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.saved_writes import SavedWrites
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
@@ -56,6 +55,7 @@ class DataProof:
         writer: NodesConfWriter,
     ) -> None:
         assert server.core is not None
+        assert aof.saved_writes is not None
         self._world = world
         self._log = log
         self._core: Core = server.core
@@ -70,8 +70,7 @@ class DataProof:
         """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
         self._growing_under: tuple[object, ...] | None = None
-        self._writes = SavedWrites(world, server.core, server.replication)
-        aof.on_base_installed, aof.on_written = self.update, self._writes.written
+        self._writes = aof.saved_writes
 
     def verify(self, loaded: DataReport, file_state: DataState) -> DataLoaded:
         """Finds the state of the data that was loaded at startup, and what stays true in nodes.conf."""

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import Protocol
 from zlib import crc32
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import WAITING, AofWriter
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError, kept_name
+from starling.cluster.node.persistence.aof_folder import AofFolderError, kept_name
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.file_choice import DataFiles
@@ -19,7 +18,6 @@ from starling.cluster.node.persistence.rdb import DISCARDED, PART_BYTES, RdbPers
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
-from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import HISTORY
 from starling.protocol.aof_trailers import SEED_FIELD, Trailer
@@ -39,29 +37,24 @@ def _position(aux: dict[bytes, bytes]) -> Position:
     )
 
 
-class DataHost(Protocol):
-    """The components of the server node (ServerNode) that are needed to load the dataset from disk."""
+@dataclass(repr=False, eq=False)
+class DataSet:
+    """Loads the dataset from the RDB file or the AOF."""
 
     world: World
     log: Log
     server: Server
     engine: Engine
-    replication: Replication
     rdb: RdbPersistence
     aof: AofWriter
     aof_rewriter: AofRewriter
     loading: Loading
 
-
-class DataSet:
-    """Loads the dataset from the RDB file or the AOF."""
-
-    def __init__(self, host: DataHost, folder: AofFolder) -> None:
+    def __post_init__(self) -> None:
         self.is_loaded = False
         """Whether the load at startup has succeeded."""
-        self._host = host
-        self._folder = folder
-        self._aof_loader = AofLoader(host.world, host.log, host.server, host.engine, folder)
+        self._replication, self._folder = self.server.replication, self.aof.folder
+        self._aof_loader = AofLoader(self.world, self.log, self.server, self.engine, self._folder)
         self._aof_end: tuple[Trailer, Trailer] | None = None
 
     @property
@@ -79,45 +72,43 @@ class DataSet:
         """Loads the newer file at startup (file_choice.py), and converts it if `appendonly` names the other.
         `done` is called when loading ends, which may be before or after this method returns.
         """
-        host = self._host
 
         def ended(error: LoadError | None) -> None:
             self.is_loaded = error is None
             done(error)
 
-        appendonly = host.server.options.appendonly
+        appendonly = self.server.options.appendonly
         try:
             if appendonly:
                 self._folder.read()
             else:
                 self._folder.read_manifest()
-            files = DataFiles(self._folder, host.server.options)
+            files = DataFiles(self._folder, self.server.options)
             loads_aof, has_all = files.choose()
         except (AofFolderError, OSError) as error:
             ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}"))
             return
         if loads_aof:
             work = self._load_aof(files, has_all=has_all) if appendonly else self._convert_aof(files)
-            host.loading.begin(work, self._aof_loader, ended)
+            self.loading.begin(work, self._aof_loader, ended)
             return
         if not has_all:
             self._folder.must_keep = bool(self._folder.manifest.files)
             self._folder.is_outdated = files.record.is_same and files.record.state == b"outdated"
-            host.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
-        host.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), host.rdb, ended)
+            self.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
+        self.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), self.rdb, ended)
 
     def _starts_as_replica(self) -> bool:
-        server = self._host.server
+        server = self.server
         if server.core is not None:
             return server.core.me.is_replica
         return server.options.replicaof is not None
 
     def _load_rdb(self) -> Work:
-        host = self._host
         # If the file becomes the base of an AOF, that must record the deletion of its expired keys.
-        keeps_expired = self._starts_as_replica() or host.server.options.appendonly
+        keeps_expired = self._starts_as_replica() or self.server.options.appendonly
         try:
-            yield from host.rdb.load(alive_at_ms=0 if keeps_expired else host.world.unix_ms())
+            yield from self.rdb.load(alive_at_ms=0 if keeps_expired else self.world.unix_ms())
         except LoadError as error:
             raise LoadError(f"Fatal error loading the DB: {error}. Exiting.") from error
         self._folder.delete_history()
@@ -126,8 +117,8 @@ class DataSet:
         """Loads the RDB file, and makes a copy of it the base of a new AOF. Until the manifest lists that
         copy, a restart makes the same choice again.
         """
-        host, folder, options = self._host, self._folder, self._host.server.options
-        host.log("warning", f"Loading {options.dbfilename}, because the AOF is missing or older.")
+        folder, options = self._folder, self.server.options
+        self.log("warning", f"Loading {options.dbfilename}, because the AOF is missing or older.")
         yield from self._load_rdb()
         manifest = folder.next_manifest()
         # The snapshot must not seem to describe the new AOF.
@@ -141,14 +132,14 @@ class DataSet:
                 if not folder.manifest.files or options.appendfsync == "always":
                     raise OSError(failure)
                 # The AOF may have been turned off because the disk is full, and the node must still start.
-                host.log("warning", f"Can't replace the AOF yet: {failure}")
-                host.aof.wait_for_base()
-                host.aof_rewriter.is_scheduled = True
+                self.log("warning", f"Can't replace the AOF yet: {failure}")
+                self.aof.wait_for_base()
+                self.aof_rewriter.is_scheduled = True
                 return
             folder.write_rewritten(manifest)
             folder.replaced(manifest)
-            host.aof.open_last()
-            host.aof_rewriter.loaded()
+            self.aof.open_last()
+            self.aof_rewriter.loaded()
         except OSError as error:
             raise LoadError(
                 f"Fatal error: can't create an AOF from {options.dbfilename}: {error_text(error)}"
@@ -158,31 +149,31 @@ class DataSet:
         """Copies the loaded RDB data on a thread, without any bytes that follow it, which an AOF would take
         for commands. Returns "" or an error message.
         """
-        host, size_bytes = self._host, self._host.rdb.loaded_bytes
-        read = partial(host.world.files.read_range, host.server.options.dbfilename)
-        seed = parse_integer(host.rdb.aux.get(SEED_FIELD, b""))
+        size_bytes = self.rdb.loaded_bytes
+        read = partial(self.world.files.read_range, self.server.options.dbfilename)
+        seed = parse_integer(self.rdb.aux.get(SEED_FIELD, b""))
         checksum = read(size_bytes - _RDB_CHECKSUM_BYTES, size_bytes)
-        host.aof.annotations.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
+        self.aof.annotations.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
         outcome: list[str] = []
 
         def copy() -> None:
             self._folder.make()
             parts = (read(at, min(size_bytes, at + PART_BYTES)) for at in range(0, size_bytes, PART_BYTES))
-            host.world.files.write_atomically(path, parts)
+            self.world.files.write_atomically(path, parts)
 
         def copied(error: Exception | None) -> None:
             outcome.append("" if error is None else error_text(error))
-            host.loading.wake()
+            self.loading.wake()
 
-        host.world.in_background(copy, copied)
+        self.world.in_background(copy, copied)
         while not outcome:
             yield False
         return outcome[0]
 
     def _convert_aof(self, files: DataFiles) -> Work:
         """Loads the AOF although it is off. It stays the newer file until a snapshot has been saved."""
-        host, options = self._host, self._host.server.options
-        host.log("warning", f"Loading the AOF, because {options.dbfilename} is missing or older.")
+        options = self.server.options
+        self.log("warning", f"Loading the AOF, because {options.dbfilename} is missing or older.")
         try:
             yield from self._aof_loader.load()
             self._aof_end = self._aof_loader.verified_end()
@@ -193,10 +184,10 @@ class DataSet:
         if options.save:
             if files.has_snapshot and not files.snapshot.is_empty:
                 self._keep_snapshot()  # The operator may have meant to return to it.
-            host.rdb.is_scheduled = True
+            self.rdb.is_scheduled = True
 
     def _keep_snapshot(self) -> None:
-        files, name = self._host.world.files, self._host.server.options.dbfilename
+        files, name = self.world.files, self.server.options.dbfilename
         outcome = "will be overwritten"
         # A replica would collect a file from each interrupted full sync, until its disk is full.
         if not self._starts_as_replica():
@@ -205,19 +196,18 @@ class DataSet:
                 outcome = f"is kept as {kept}"
             except OSError as error:
                 outcome = f"can't be renamed: {error_text(error)}"
-        self._host.log("warning", f"{name} was not loaded, may have other data than the AOF, and {outcome}")
+        self.log("warning", f"{name} was not loaded, may have other data than the AOF, and {outcome}")
 
     def _load_aof(self, files: DataFiles, *, has_all: bool) -> Work:
-        host = self._host
         try:
             yield from self._aof_loader.load()
-            host.aof.annotations.crc, self._aof_end = self._aof_loader.crc, self._aof_loader.verified_end()
+            self.aof.annotations.crc, self._aof_end = self._aof_loader.crc, self._aof_loader.verified_end()
             if not self._aof_loader.has_loaded:
-                host.aof_rewriter.write_first_base()
-            host.aof.open_last()
+                self.aof_rewriter.write_first_base()
+            self.aof.open_last()
             if self._aof_end is not None:
-                host.aof.backlog.restore(self._aof_end[1])
-            host.aof_rewriter.loaded()
+                self.aof.backlog.restore(self._aof_end[1])
+            self.aof_rewriter.loaded()
         except OSError as error:
             raise LoadError(
                 f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}"
@@ -231,22 +221,21 @@ class DataSet:
 
     def resume_history(self) -> None:
         """Restores the replication id and offset that the loaded RDB file or AOF recorded."""
-        host = self._host
-        position = self._aof_loader.position if self._aof_loader.has_loaded else _position(host.rdb.aux)
+        position = self._aof_loader.position if self._aof_loader.has_loaded else _position(self.rdb.aux)
         self._allow_partial_resync()
         is_resumed = self._aof_end is not None and self._resume_from_aof(*self._aof_end, position.offset)
-        host.rdb.expired_keys.clear()
-        host.replication.inherit(position, host.world.now_ms())
-        if host.server.core is not None and not self._starts_as_replica():
-            host.replication.pinned = position
-        if is_resumed and host.server.options.appendonly:
-            host.aof.annotations.resume()
+        self.rdb.expired_keys.clear()
+        self._replication.inherit(position, self.world.now_ms())
+        if self.server.core is not None and not self._starts_as_replica():
+            self._replication.pinned = position
+        if is_resumed and self.server.options.appendonly:
+            self.aof.annotations.resume()
         else:
-            host.aof.backlog.clear()
+            self.aof.backlog.clear()
 
     def _resume_from_aof(self, last: Trailer, named: Trailer, offset: int) -> bool:
         """`offset` is that of the AOF's position, which on a replica leaves out the PINGs at the end."""
-        server, checkpoint = self._host.server, named.checkpoint
+        server, checkpoint = self.server, named.checkpoint
         if checkpoint is None or not checkpoint.history.id or not last.data_offset <= offset <= last.offset:
             return False
         if server.replication.unpropagated_changes:  # A command has failed in the replay.
@@ -258,18 +247,17 @@ class DataSet:
         )
 
     def _resume(self, loaded: Offer, database: int) -> bool:
-        host = self._host
         # The stream may continue without a SELECT, so its writes would go to another database.
-        if database >= len(host.server.databases):
+        if database >= len(self.server.databases):
             return False
-        host.replication.resume(loaded, database, host.world.now_ms(), as_replica=self._starts_as_replica())
+        self._replication.resume(loaded, database, self.world.now_ms(), as_replica=self._starts_as_replica())
         return True
 
     def _allow_partial_resync(self) -> None:
         """Restores the replication id and offset from the RDB file. The file matches that offset exactly, so
         this node or its replicas can continue with a partial resync.
         """
-        aux = self._host.rdb.aux
+        aux = self.rdb.aux
         history, offset = aux.get(b"repl-id", b"").decode("latin-1"), aux.get(b"repl-offset", b"")
         database = aux.get(b"repl-stream-db", b"")
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
@@ -280,82 +268,79 @@ class DataSet:
             self._propagate_expired()
 
     def _propagate_expired(self) -> None:
-        for index, key in self._host.rdb.expired_keys:
-            self._host.engine.propagate(index, [b"DEL", key])
+        for index, key in self.rdb.expired_keys:
+            self.engine.propagate(index, [b"DEL", key])
 
     def discard(self) -> None:
         """Forgets the replication history and empties the AOF and the RDB file after the dataset has been
         flushed, as by CLUSTER RESET, so that a restart does not bring the keys back.
         """
-        self._host.engine.when_idle(self._host.replication.forget_history)
-        self._host.engine.when_idle(self._discard_files)
+        self.engine.when_idle(self._replication.forget_history)
+        self.engine.when_idle(self._discard_files)
 
     def _discard_files(self) -> None:
         """Does nothing if the node has keys again by now."""
-        host = self._host
-        if host.server.loading or any(each.stored_count() for each in host.server.databases):
+        if self.server.loading or any(each.stored_count() for each in self.server.databases):
             return
-        host.engine.propagate(0, [b"FLUSHALL"])
-        host.aof.flush(force=True)
-        if host.rdb.is_needed_when_empty():
-            host.rdb.stop()
-            host.rdb.write()
+        self.engine.propagate(0, [b"FLUSHALL"])
+        self.aof.flush(force=True)
+        if self.rdb.is_needed_when_empty():
+            self.rdb.stop()
+            self.rdb.write()
 
     def restore(self) -> str | None:
         """Loads the received snapshot, or else the old AOF, on a replica that is promoted after a failed
         load. Returns an error message if they may have data, which an empty primary would overwrite.
         """
-        host, is_corrupt = self._host, False
+        is_corrupt = False
 
         def load_snapshot() -> Work:
             nonlocal is_corrupt
             try:
-                yield from host.rdb.load(alive_at_ms=0, may_be_missing=False)
+                yield from self.rdb.load(alive_at_ms=0, may_be_missing=False)
             except LoadError as error:
                 is_corrupt = isinstance(error.__cause__, CorruptFile)
                 raise
 
-        host.log("warning", "Promoted after a failed full sync: loading the data from disk.")
+        self.log("warning", "Promoted after a failed full sync: loading the data from disk.")
         failure = self._load_blocking(load_snapshot())
-        if failure and host.server.options.appendonly:
-            host.aof.flush(force=True)
+        if failure and self.server.options.appendonly:
+            self.aof.flush(force=True)
             return self._load_blocking(self._aof_loader.load())
         return None if is_corrupt else failure
 
     def load_append_only_file(self) -> str | None:
         """Implements DEBUG LOADAOF. Returns an error message on failure."""
-        host = self._host
-        host.aof.flush(force=True)
-        if host.engine.has_queued_writes() or host.server.aof_buffer.pending or host.aof.state == WAITING:
+        self.aof.flush(force=True)
+        if self.engine.has_queued_writes() or self.server.aof_buffer.pending or self.aof.state == WAITING:
             failure = "Can't load the AOF, because it does not have all writes yet"
-            host.log("warning", failure)
+            self.log("warning", failure)
             return failure
-        host.replication.note_unpropagated_change()  # The files may be outdated or edited.
+        self._replication.note_unpropagated_change()  # The files may be outdated or edited.
         return self._load_blocking(self._aof_loader.load())
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         """Implements DEBUG RELOAD. Returns an error message if the file cannot be saved or loaded."""
-        host = self._host
-        if saves and host.replication.data.state.is_discarded:
+        if saves and self._replication.data.state.is_discarded:
             return DISCARDED
-        if saves and (failure := host.rdb.write()):
+        if saves and (failure := self.rdb.write()):
             return failure
-        if saves and host.engine.is_mid_request():
-            host.engine.after_request(host.rdb.write)  # This file has only a part of the transaction.
-        alive_at_ms = host.world.unix_ms() if host.server.databases[0].deletes_expired else 0
+        if saves and self.engine.is_mid_request():
+            self.engine.after_request(self.rdb.write)  # This file has only a part of the transaction.
+        alive_at_ms = self.world.unix_ms() if self.server.databases[0].deletes_expired else 0
         failure = self._load_blocking(
-            host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False), flushes=flushes
+            self.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False), flushes=flushes
         )
         if failure or not saves:
-            host.replication.note_unpropagated_change()
+            self._replication.note_unpropagated_change()
         if failure is None and flushes:
             self._propagate_expired()
-        host.rdb.expired_keys.clear()
+        self.rdb.expired_keys.clear()
         return failure
 
     def _load_blocking(self, work: Work, *, flushes: bool = True) -> str | None:
         """Loads synchronously, blocking all clients. Returns an error message on failure."""
-        server = self._host.server
+        server = self.server
         if server.core is not None and server.core.slot_map.undecided_slots:
             return "A slot migration is being handed over"
         server.slot_state.on_loaded()  # The load may fail, or have no migration state, after the flush.
@@ -367,7 +352,7 @@ class DataSet:
             for _ in work:
                 pass
         except LoadError as error:
-            self._host.log("warning", str(error))
+            self.log("warning", str(error))
             return str(error)
         finally:
             server.loading = False

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
+from typing import Protocol
 
+from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.child_progress import RDB, ChildProgress, ChildTracker
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
@@ -46,6 +48,23 @@ def _ignore(_failure: str) -> None:
     """The default completion callback of a background save."""
 
 
+class RdbHost(Protocol):
+    def has_free_memory(self, size_bytes: int) -> bool: ...
+
+    def save_failed(self) -> None: ...
+
+    def bgsave_ended(self) -> None: ...
+
+
+class Rewriter(Protocol):
+    """What a save asks the AofRewriter, which is built later because it takes its snapshots here."""
+
+    @property
+    def is_running(self) -> bool: ...
+
+    def describe(self) -> dict[bytes, bytes]: ...
+
+
 class RdbPersistence:
     """Loads and saves the RDB file. `aux` returns the replication id and offset as auxiliary fields."""
 
@@ -55,21 +74,19 @@ class RdbPersistence:
         log: Log,
         server: Server,
         aux: Callable[[], dict[bytes, bytes]],
+        children: ChildTracker,
+        backlog: AofBacklog,
+        rewriter: Callable[[], Rewriter],
+        host: RdbHost,
     ) -> None:
         self._world = world
         self._log = log
         self._server = server
         self._options = server.options
         self._own_aux = aux
-        self.children = ChildTracker(world)
+        self._backlog, self._rewriter, self._host = backlog, rewriter, host
+        self.children = children
         self._child: Child | None = None
-        self.has_free_memory: Callable[[int], bool] = lambda _size_bytes: True
-        self.is_rewriting: Callable[[], bool] = lambda: False
-        """Whether a child is rewriting the append only file."""
-        self.free_disk: Callable[[], bool] = lambda: False
-        """Deletes the files that only serve partial resyncs, and returns whether there were any."""
-        self.describe_aof: Callable[[], dict[bytes, bytes]] = dict
-        """Returns the auxiliary fields by which a restart compares the RDB file with the AOF, if any."""
         self._child_since_ms = 0
         self._child_dirty = 0
         self.flush_is_due = False
@@ -84,9 +101,6 @@ class RdbPersistence:
         self.saves = 0
         self.started_snapshots = self.saved_snapshot = self.failed_snapshot = 0
         """The numbers of the latest saves that have started, succeeded and failed."""
-        self.on_failed: Callable[[], None] = lambda: None
-        self.on_ended: Callable[[], None] = lambda: None
-        """Called when a background save has ended."""
         self.keys_loaded = self.keys_expired = 0
         self.expired_keys: list[tuple[int, bytes]] = []
         self.aux: dict[bytes, bytes] = {}
@@ -103,7 +117,7 @@ class RdbPersistence:
     @property
     def is_busy(self) -> bool:
         """Whether a background save or an AOF rewrite is running. Only one may run at a time."""
-        return self._child is not None or self.is_rewriting()
+        return self._child is not None or self._rewriter().is_running
 
     def has_memory_for_child(self) -> bool:
         """False if a child runs, and the cgroup's limit has no room for it and another to copy all data.
@@ -111,7 +125,9 @@ class RdbPersistence:
         The children of slot migrations and data checks do not count. A bandwidth limit can keep one running
         for hours, and writes may be refused until a replica has synced.
         """
-        return not self.children.is_running or self.has_free_memory(2 * self._server.memory.used_bytes())
+        if not self.children.is_running:
+            return True
+        return self._host.has_free_memory(2 * self._server.memory.used_bytes())
 
     def when_idle(self, call: Callable[[], None]) -> None:
         """Calls `call` from the cron once no background save or AOF rewrite is running."""
@@ -230,7 +246,7 @@ class RdbPersistence:
         elif parts == RDB_PARTS:  # A filtered snapshot is not the data at any offset.
             aux |= self._own_aux()
         if is_own_file:
-            aux |= self.describe_aof()
+            aux |= self._rewriter().describe()
         if self._options.dbfilename != DEFAULT_NAME:
             aux[NAME_FIELD] = self._options.dbfilename.encode(errors="surrogateescape")
         aux[b"aof-base"] = b"0" if aof_seed is None else b"1"
@@ -268,7 +284,7 @@ class RdbPersistence:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot(is_own_file=True))
         except RESOURCE_ERRORS as error:
             self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
-            return self.write() if self.free_disk() else _FAILED
+            return self.write() if self._backlog.free_disk() else _FAILED
         self._saved(self._server.dirty, self.started_snapshots)
         self._log("notice", "DB saved on disk")
         return None
@@ -279,7 +295,7 @@ class RdbPersistence:
         """
         options = self._options
         has_file = self._world.files.size_bytes(options.dbfilename) is not None
-        return has_file or bool(options.save and not options.appendonly and self.describe_aof())
+        return has_file or bool(options.save and not options.appendonly and self._rewriter().describe())
 
     def flushed(self, *, saves_now: bool) -> None:
         """Called after FLUSHALL: kills a running background save and, if save points are configured,
@@ -353,7 +369,7 @@ class RdbPersistence:
             return _IN_PROGRESS
         if self._server.replication.data.state.is_discarded:
             return DISCARDED
-        if self.is_rewriting() or is_nested:
+        if self._rewriter().is_running or is_nested:
             if not may_wait and not is_nested:
                 return _REWRITING
             self.is_scheduled = True
@@ -403,14 +419,14 @@ class RdbPersistence:
             self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
                 self._failed(number, failure)
-                if self.free_disk():
+                if self._backlog.free_disk():
                     self._failed_ms -= _RETRY_MS  # Writes are refused until the next attempt has succeeded.
                     self.is_scheduled = True
-                self.on_failed()
+                self._host.save_failed()
         else:
             self._saved(self._child_dirty, number)
             self._log("notice", "Background saving terminated with success")
-        self.on_ended()
+        self._host.bgsave_ended()
 
     def _failed(self, number: int, error: str) -> None:
         self.last_error = error

@@ -7,3 +7,5 @@ from starling.cluster.replication.replication cimport Replication
 cdef class SavedWrites:
     cdef Replication _replication
     cdef object _world, _core, _reported_links
+
+    cpdef written(self)

@@ -53,7 +53,7 @@ class AofSender:
                 channel.replica.next_offset = self._offset + 1
                 self._on_caught_up()
                 break
-            if not host.aof.backlog.covers(self._offset):
+            if not host.persistence.aof.backlog.covers(self._offset):
                 self._fail("it no longer has the replica's offset")
                 return
             if host.world.stopwatch_ns() > end_ns:
@@ -67,7 +67,7 @@ class AofSender:
 
     def _send_part(self) -> bool:
         """Returns whether it has made progress."""
-        aof = self._host.aof
+        aof = self._host.persistence.aof
         if self._parts is None:
             if not aof.backlog.is_indexed(self._offset):
                 aof.annotations.checkpoint()
@@ -90,7 +90,7 @@ class AofSender:
     def _fail(self, reason: str) -> None:
         """Disconnects the replica, whose next PSYNC then gets a full sync."""
         self._end()
-        self._host.aof.backlog.forget_through(self._offset)
+        self._host.persistence.aof.backlog.forget_through(self._offset)
         address = self._channel.replica.address
         self._drop(self._channel, f"Disconnecting replica {address}: can't serve it from the AOF: {reason}")
 

@@ -7,8 +7,6 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.sync_receiver import ReceiverHost
 
@@ -17,8 +15,6 @@ class ReplicaHost(ReceiverHost, Protocol):
     """The parts of ServerNode that the connections to its primary and from its replicas need."""
 
     engine: Engine
-    aof: AofWriter
-    data_set: DataSet
     write_acks: WriteAcks
     clients: Clients
     failover: CoordinatedFailover

@@ -78,7 +78,7 @@ class PrimaryConnection:
         """
         self._host = host
         self._server, self._replication, self._engine = host.server, host.replication, host.engine
-        self._publications, self._rdb = host.server.publications, host.rdb
+        self._publications, self._rdb = host.server.publications, host.persistence.rdb
         self._clock, self._traffic = host.clock, host.clients.traffic
         self._before_reply, self._after_requests = host.before_reply, host.after_requests
         self._connect_again = connect_again
@@ -508,7 +508,7 @@ class PrimaryConnection:
             self._machine.loaded(host.world.now_ms())
             host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.now_ms())
             host.replication.take_token(aux.get(TOKEN_FIELD, FIRST_TOKEN))
-            host.rdb.full_sync_done()
+            host.persistence.rdb.full_sync_done()
             if self.is_stopped:
                 # The link must not count as up: the data is not that of our present primary.
                 self._machine.closed(host.world.now_ms(), "")

@@ -155,7 +155,7 @@ class ReplicaLinks:
         self._disconnect_primary()
         self.flush()
         needs_files = self._replication.data.state is DataState.LOADING and not self._has_left_shard()
-        if needs_files and (failure := self._host.data_set.restore()):
+        if needs_files and (failure := self._host.persistence.data_set.restore()):
             self._host.fatal(f"Fatal: this node was promoted, but can't load its data: {failure}")
             return
         was_discarded = self._replication.data.state.is_discarded
@@ -361,7 +361,7 @@ class ReplicaLinks:
         if not had_backlog:
             ids = f"'{replication.id}' and '{replication.id2}'"
             self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
-            self._host.aof.record_ids()
+            self._host.persistence.aof.record_ids()
         if isinstance(answer, Continue):
             self._continue(channel, answer, offset if answer.history is None else answer.history.offset + 1)
         else:

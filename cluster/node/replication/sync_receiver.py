@@ -19,8 +19,9 @@ from functools import partial
 from typing import Protocol
 
 from starling.cluster.node.persistence.delays import slowed
-from starling.cluster.node.persistence.loading import LoadError, Loading, Work, finish_rdb
-from starling.cluster.node.persistence.rdb import DATABASES_FIELD, RdbPersistence
+from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
+from starling.cluster.node.persistence.parts import Persistence
+from starling.cluster.node.persistence.rdb import DATABASES_FIELD
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import AppendFile, Link, World
@@ -49,12 +50,6 @@ class StoreError(LoadError):
     """The snapshot could not be stored on disk."""
 
 
-class NodesConfSaver(Protocol):
-    """The part of CoreDriver that reports when nodes.conf is on disk."""
-
-    def when_saved(self, action: Callable[[], None]) -> None: ...
-
-
 class ReceiverHost(Protocol):
     """The components of the server node (ServerNode) that a replica needs to receive a full sync."""
 
@@ -64,11 +59,10 @@ class ReceiverHost(Protocol):
     clock: Clock
     server: Server
     replication: Replication
-    rdb: RdbPersistence
-    loading: Loading
+    persistence: Persistence
 
-    @property
-    def driver(self) -> NodesConfSaver | None: ...
+    def when_config_saved(self, action: Callable[[], None]) -> None:
+        """Calls `action` once nodes.conf is on disk, or at once if there is none."""
 
 
 SyncCallback = Callable[[dict[bytes, bytes], LoadError | CorruptFile | None], None]
@@ -109,7 +103,8 @@ def begin(
         return SocketReceiver(
             host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history
         )
-    host.rdb.free_disk()  # The sync makes the old AOF files useless, and may need their space.
+    # The sync makes the old AOF files useless, and may need their space.
+    host.persistence.aof.backlog.free_disk()
     return FileReceiver(host, done)
 
 
@@ -173,15 +168,12 @@ class FileReceiver:
     def _await_role(self, failure: str) -> None:
         """Waits for nodes.conf, so that a power cut cannot leave the new data beside this node's old role."""
         proceed = partial(self._host.server.runner.when_idle, partial(self._synced, failure))
-        if self._host.driver is None:
-            proceed()
-        else:
-            self._host.driver.when_saved(proceed)
+        self._host.when_config_saved(proceed)
 
     def abandon(self) -> None:
         self._is_abandoned = True
         if self._is_loading:
-            self._host.loading.stop()
+            self._host.persistence.loading.stop()
             server = self._host.server
             server.lazy_free.add_databases([each.detach_all() for each in server.databases])
         self._remove()
@@ -202,7 +194,7 @@ class FileReceiver:
         try:
             if failure:
                 raise OSError(failure)
-            host.rdb.stop()
+            host.persistence.rdb.stop()
             assert self._file is not None
             self._file.close()
             self._file = None
@@ -223,7 +215,7 @@ class FileReceiver:
         host.replication.discard_data()
         old = detach_databases(host)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
-        host.loading.begin(self._work(old, name), host.rdb, self._loaded)
+        host.persistence.loading.begin(self._work(old, name), host.persistence.rdb, self._loaded)
 
     def _work(self, old: Sequence[Keyspace], name: str = "") -> Work:
         try:
@@ -232,7 +224,7 @@ class FileReceiver:
         except GeneratorExit:  # The sync was abandoned. Free the remaining old data lazily, not all at once.
             self._host.server.lazy_free.add_databases(old)
             raise
-        yield from self._host.rdb.load(alive_at_ms=0, may_be_missing=False, name=name)
+        yield from self._host.persistence.rdb.load(alive_at_ms=0, may_be_missing=False, name=name)
         while self._awaits_folder:  # Until then, a power cut may bring back the previous file.
             yield False
 
@@ -240,11 +232,11 @@ class FileReceiver:
         if error is not None:
             self._host.log("warning", f"Failed to fsync the directory of the RDB file: {error_text(error)}")
         self._awaits_folder = False
-        self._host.loading.wake()
+        self._host.persistence.loading.wake()
 
     def _loaded(self, error: LoadError | None) -> None:
         self._is_loading = False
-        self._done(self._host.rdb.aux, error)
+        self._done(self._host.persistence.rdb.aux, error)
 
 
 class SocketReceiver:
@@ -267,16 +259,16 @@ class SocketReceiver:
         self.loaded_bytes = 0
         self.aux = self._loader.aux
         self._awaits_role = False
-        if host.driver is not None and (host.options.appendonly or host.options.save):
+        if host.server.core is not None and (host.options.appendonly or host.options.save):
             # The new data is saved at once, and a power cut must not leave it beside this node's old role.
             self._awaits_role = True
-            host.driver.when_saved(self._role_saved)
+            host.when_config_saved(self._role_saved)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
-        host.loading.begin(self._work(), self, self._loaded, serves_meanwhile=serves_meanwhile)
+        host.persistence.loading.begin(self._work(), self, self._loaded, serves_meanwhile=serves_meanwhile)
 
     def _role_saved(self) -> None:
         self._awaits_role = False
-        self._host.loading.wake()
+        self._host.persistence.loading.wake()
 
     def take(self, data: bytes) -> None:
         self._received_bytes += len(data)
@@ -284,15 +276,15 @@ class SocketReceiver:
         if not self._is_paused and self._received_bytes - self.loaded_bytes > UNLOADED_BYTES_PAUSE:
             self._is_paused = True
             self._link.pause_reading()
-        self._host.loading.wake()
+        self._host.persistence.loading.wake()
 
     def end(self) -> None:
         self._is_complete = True
         self._loader.end()
-        self._host.loading.wake()
+        self._host.persistence.loading.wake()
 
     def abandon(self) -> None:
-        self._host.loading.stop()
+        self._host.persistence.loading.stop()
         self._discard()
 
     def _discard(self) -> None:
@@ -340,9 +332,9 @@ class SocketReceiver:
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
         host.server.lazy_free.add_databases(old)
         finish_rdb(host.server, host.log, self._loader)
-        host.rdb.stop()
+        host.persistence.rdb.stop()
         # The RDB file has the old data, and without writes no save point would ever replace it.
-        host.rdb.is_scheduled |= _relies_on_rdb(host.options)
+        host.persistence.rdb.is_scheduled |= _relies_on_rdb(host.options)
         self._done(self._loader.aux, None)
 
 

@@ -20,7 +20,7 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.persistence.child_progress import RDB
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.sync_sharing import Lag, gathering_ms, is_server
 from starling.cluster.node.replication.version_probe import VersionProbe, can_probe
@@ -58,7 +58,7 @@ class SenderHost(Protocol):
     log: Log
     options: ServerOptions
     replication: Replication
-    rdb: RdbPersistence
+    persistence: Persistence
     engine: Engine
     server: Server
 
@@ -202,7 +202,7 @@ class SyncSender:
             [each.replica for each in waiting]
         )
         # A sick node's other child may never end. Polling gets ahead of the next save, which the cron starts.
-        if not (self._host.server.health.is_sick or self._host.rdb.has_memory_for_child()):
+        if not (self._host.server.health.is_sick or self._host.persistence.rdb.has_memory_for_child()):
             due_ms = max(due_ms, world.now_ms() + POLL_MS)
         if world.now_ms() < due_ms:
             self._waits_for_more = True
@@ -306,21 +306,23 @@ class SyncSender:
         host, self._job = self._host, job
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: replicas sockets")
-        progress = host.rdb.track_child()
+        progress = host.persistence.rdb.track_child()
 
         def streamed(failure: str) -> None:
-            host.rdb.children.close(progress, RDB)
+            host.persistence.rdb.children.close(progress, RDB)
             self._streamed(failure)
 
         try:
             job.child = host.world.fork_stream(
-                lambda: host.rdb.snapshot(count=progress.count, parts=job.parts, version=job.version),
+                lambda: host.persistence.rdb.snapshot(
+                    count=progress.count, parts=job.parts, version=job.version
+                ),
                 self._chunk,
                 streamed,
                 progress,
             )
         except RESOURCE_ERRORS as error:
-            host.rdb.children.close(progress, RDB)
+            host.persistence.rdb.children.close(progress, RDB)
             self._failed(job, f"Can't fork: {error_text(error)}")
             return
         host.log("notice", f"Background RDB transfer started by pid {job.child.pid}")
@@ -398,16 +400,18 @@ class SyncSender:
 
     def _begin_file(self, job: SyncJob) -> None:
         host = self._host
-        if host.rdb.is_busy:
+        if host.persistence.rdb.is_busy:
             host.log(
                 "notice", "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for SYNC"
             )
-            host.rdb.when_idle(self.begin_soon)
+            host.persistence.rdb.when_idle(self.begin_soon)
             return
         self._job, job.writes_file = job, True
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: disk")
-        failure = host.rdb.save_in_background(lambda failure: self._saved(job, failure), job.version)
+        failure = host.persistence.rdb.save_in_background(
+            lambda failure: self._saved(job, failure), job.version
+        )
         if failure:
             self._failed(job, failure)
             return

@@ -22,7 +22,13 @@ _QUOTED = re.compile(r"""(?<![\w.>])(?<!File )b?['"].*""")
 class Log:
     """The server log, from `level` up. `role` is C (child, or not started), M (primary) or S (replica)."""
 
-    def __init__(self, write: Callable[[str], None], unix_ms: Callable[[], int], pid: int) -> None:
+    def __init__(
+        self,
+        write: Callable[[str], None],
+        unix_ms: Callable[[], int],
+        pid: int,
+        forward: Callable[[str, str], None] | None = None,
+    ) -> None:
         self._write = write
         self._unix_ms = unix_ms
         self.pid = pid
@@ -30,7 +36,7 @@ class Log:
         self.level = "notice"
         self._format = self._timestamp_format = "legacy"
         self._hides_data = False
-        self.forward: Callable[[str, str], None] = lambda _level, _text: None
+        self._forward = forward
         """A callback that also receives each line's level and text, for syslog."""
 
     def configure(self, options: ServerOptions) -> None:
@@ -48,7 +54,8 @@ class Log:
         # Escape line breaks, so that client-supplied text cannot forge log lines.
         shown = text.replace("\r", "\\r").replace("\n", "\\n")[:_LINE_CHARACTERS_MAX]
         self._write(self._line(level, shown))
-        self.forward(level, shown)
+        if self._forward is not None:
+            self._forward(level, shown)
 
     def _line(self, level: str, text: str) -> str:
         timestamp = self._timestamp()

@@ -8,15 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import EMPTY, Content, Entry, Key, Kind
 from starling.cluster.core.data.shared_io import SharedAnswered, SharedApplied, SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared import decision
@@ -60,17 +59,6 @@ _LIBRARY_WAIT_MS: Final = 1000
 """How long a node delays its report for a library to arrive from its primary, or for a write pause to end."""
 
 
-class SharedHost(Protocol):
-    """The components of a node that the shared state affects."""
-
-    world: World
-    log: Log
-    server: Server
-    engine: Engine
-    data_set: DataSet
-    config_changes: ConfigChanges
-
-
 def _logins(rules: bytes | None) -> set[bytes]:
     return set(credentials(rules)) if rules and rules.startswith(b"on ") else set()
 
@@ -84,19 +72,29 @@ def _close_after_reply(session: Session) -> None:
 class SharedManager:
     """The `Sharing` protocol documents the methods that commands call."""
 
-    def __init__(self, host: SharedHost, core: Core, precedence: Precedence, folder: AofFolder) -> None:
-        self._host = host
-        self._server = server = host.server
+    def __init__(
+        self,
+        world: World,
+        log: Log,
+        server: Server,
+        core: Core,
+        engine: Engine,
+        persistence: Persistence,
+        config_changes: ConfigChanges,
+        precedence: Precedence,
+    ) -> None:
+        self._world, self._log, self._server, self._engine = world, log, server, engine
+        self._config_changes = config_changes
         self._core = core
         self._precedence = precedence
-        self._folder = folder
-        self._admission = ClientAdmission(host.world, server, core, precedence)
-        self._libraries = SharedLibraries(server, core, host.engine, precedence.file.own_libraries)
-        self._submitter = Submitter(host.world, server, core, precedence)
+        self._data_set, self._folder = persistence.data_set, persistence.aof.folder
+        self._admission = ClientAdmission(world, server, core, precedence)
+        self._libraries = SharedLibraries(server, core, engine, precedence.file.own_libraries)
+        self._submitter = Submitter(world, server, core, precedence)
         self._content = EMPTY
         self._entries: dict[Key, Entry] = {}
         self._failures: dict[Key, str] = {}
-        self._first_aid = FirstAid(host.world, core, self._submitter, self._failures)
+        self._first_aid = FirstAid(world, core, self._submitter, self._failures)
         self._unstored = ""
         self._logged: set[tuple[Key, bool]] = set()
         self._reported: SharedApplied | None = None
@@ -124,18 +122,16 @@ class SharedManager:
         if not self._server.options.appendonly:
             self._apply([APPENDONLY])
         elif self._precedence.wanted(self._content, APPENDONLY) == b"no":
-            self._host.log(
-                "warning", "The shared state is lost. Keeping 'appendonly yes' until the next restart."
-            )
+            self._log("warning", "The shared state is lost. Keeping 'appendonly yes' until the next restart.")
         self._update()
 
     def execute(self, effect: SharedEffect) -> None:
         if isinstance(effect, SharedAnswered):
-            self._host.engine.when_idle(partial(self._submitter.answered, effect))
+            self._engine.when_idle(partial(self._submitter.answered, effect))
             return
         if not self._core.shared.is_current:
             self._admission.begin()
-        self._host.engine.when_idle(self._update)
+        self._engine.when_idle(self._update)
 
     def role_changed(self) -> None:
         self._libraries.role_changed()
@@ -150,10 +146,10 @@ class SharedManager:
         if not (self._content.version or self._content.entries):
             return
         self.sync_libraries()
-        if self._track_aof() | (self._host.data_set.is_loaded and self._libraries.track_own()):
+        if self._track_aof() | (self._data_set.is_loaded and self._libraries.track_own()):
             self._save()
-        if self._host.world.now_ms() >= self._retry_at_ms:
-            self._retry_at_ms = self._host.world.now_ms() + _RETRY_MS
+        if self._world.now_ms() >= self._retry_at_ms:
+            self._retry_at_ms = self._world.now_ms() + _RETRY_MS
             self._apply([key for key in self._failures if key[0] == Kind.DIRECTIVE])
             if self._is_unsaved:
                 self._save()
@@ -180,7 +176,7 @@ class SharedManager:
     def _update(self) -> None:
         shared, tracker = self._core.shared, self._precedence.tracker
         tracker.follow(shared.content, self._core.me.node_id, self._current, keeps_parts=self._keeps_parts())
-        is_loaded = self._host.data_set.is_loaded
+        is_loaded = self._data_set.is_loaded
         is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
             self._admission.begin()
@@ -212,7 +208,7 @@ class SharedManager:
         if any(kind == Kind.LIBRARY for kind, _ in changed):
             codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
             self._libraries.want(codes, changed)
-            self._report_by_ms = self._host.world.now_ms() + _LIBRARY_WAIT_MS
+            self._report_by_ms = self._world.now_ms() + _LIBRARY_WAIT_MS
         self._log_conflicts()
         self._log_unstored()
 
@@ -233,10 +229,10 @@ class SharedManager:
                     self._server.users.remove(name)
                 else:
                     error = self._server.users.define(name, value)
-            elif kind == Kind.DIRECTIVE and value is not None and self._host.data_set.is_loaded:
-                error = apply_directive(self._server, self._host.config_changes, as_text(name), value)
+            elif kind == Kind.DIRECTIVE and value is not None and self._data_set.is_loaded:
+                error = apply_directive(self._server, self._config_changes, as_text(name), value)
             if error != self._failures.pop(key, "") and error:
-                self._host.log("warning", f"Could not apply the shared {label(key)}: {error}")
+                self._log("warning", f"Could not apply the shared {label(key)}: {error}")
             if error:
                 self._failures[key] = error
         if any(kind == Kind.USER for kind, _ in keys):
@@ -275,7 +271,7 @@ class SharedManager:
         before = file.outdated_aof
         if APPENDONLY in self._core.shared.unstored.entries:
             return False  # A restart turns the AOF on again, and loads it unless there is a newer snapshot.
-        if self._host.data_set.is_loaded and sequence != before:
+        if self._data_set.is_loaded and sequence != before:
             file.outdated_aof = None if self._server.options.appendonly else sequence
         return file.outdated_aof != before
 
@@ -285,11 +281,11 @@ class SharedManager:
 
     def _saved(self, error: Exception | None) -> None:
         if error and not self._is_unsaved:
-            self._host.log("warning", f"Could not record this node's own settings: {error_text(error)}")
+            self._log("warning", f"Could not record this node's own settings: {error_text(error)}")
         self._is_unsaved = error is not None
         if not error:
             self._save()
-        self._host.engine.when_idle(self._report)
+        self._engine.when_idle(self._report)
 
     # Reporting
 
@@ -303,15 +299,15 @@ class SharedManager:
                 outcome = "was edited. It applies here, and replaces the shared one once all members have it."
             else:
                 outcome = "is overridden by the cluster's shared state. See `starling config diff`."
-            self._host.log("warning", f"{own} {outcome}")
+            self._log("warning", f"{own} {outcome}")
         self._logged = conflicts
 
     def _log_unstored(self) -> None:
         names = ", ".join(self._core.shared.unstored.names)
         if names and names != self._unstored:
-            self._host.log("warning", f"In force, but not stored until the disks recover: {names}.")
+            self._log("warning", f"In force, but not stored until the disks recover: {names}.")
         elif self._unstored and not names:
-            self._host.log("notice", "No shared directive is waiting to be stored any more.")
+            self._log("notice", "No shared directive is waiting to be stored any more.")
         self._unstored = names
 
     def _report(self) -> None:
@@ -319,7 +315,7 @@ class SharedManager:
             return  # A restart after the answer must know, for example, that the AOF is outdated.
         failures = self._failures | self._libraries.failures
         if pending := [key for key in self._libraries.outdated() if key not in failures]:
-            if self._host.world.now_ms() < self._report_by_ms:
+            if self._world.now_ms() < self._report_by_ms:
                 return
             if self._server.replication.primary is None:
                 failures |= dict.fromkeys(pending, "it applies once the node accepts writes")
@@ -328,7 +324,7 @@ class SharedManager:
         report = SharedApplied(self._content.version, describe_failures(dict(newest)))
         if report != self._reported:
             self._reported = report
-            self._core.execute(self._host.world.now_ms(), report)
+            self._core.execute(self._world.now_ms(), report)
 
     # Called by commands
 
@@ -359,7 +355,7 @@ class SharedManager:
                 yield Difference(key, "edited" if conflicts[key] else "overridden", detail)
 
     def sync_libraries(self) -> None:
-        if self._host.data_set.is_loaded:
+        if self._data_set.is_loaded:
             self._libraries.sync()
 
     def keep_libraries(self, keys: Iterable[Key]) -> None:
@@ -402,7 +398,7 @@ class SharedManager:
     def after_saving(self, *, directives: bool, users: bool) -> None:
         kinds, changed = [Kind.DIRECTIVE] * directives + [Kind.USER] * users, {}
         for key, entry in shared_entries(self._core.shared.content).items():
-            is_applied = key not in self._failures and (key[0] == Kind.USER or self._host.data_set.is_loaded)
+            is_applied = key not in self._failures and (key[0] == Kind.USER or self._data_set.is_loaded)
             if key[0] in kinds and is_applied and key != REQUIREPASS and self._current(key) != entry.value:
                 changed[key] = self._current(key)
         password = self._current(REQUIREPASS) or b""

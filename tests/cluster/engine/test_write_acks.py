@@ -174,7 +174,7 @@ def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caugh
     cluster, (first, replica) = formed()
     writer = Raw(cluster, first)
     writer.send("SET b 1")
-    replica.node.rdb.save_in_background()
+    replica.node.persistence.rdb.save_in_background()
     cluster.simulation.run_for(200)
     assert writer.send("SET b 2") == b"+OK\r\n"
     full_syncs = first.node.replication.full_syncs

@@ -36,7 +36,7 @@ def test_the_cluster_logic_waits_until_the_data_is_loaded(monkeypatch, appendonl
     assert node.replication.primary is None
     assert not node.core.members.failing
 
-    node.loading._schedule_slice()
+    node.persistence.loading._schedule_slice()
     cluster.until(lambda: node.is_loaded and node.replication.link_up and cluster.agree(), 10_000)
     assert host.call("DBSIZE") == len(KEYS)
     assert all(not each.node.core.members.failing for each in cluster.hosts)

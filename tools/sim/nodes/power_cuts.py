@@ -152,7 +152,7 @@ class Trial:
         return writers
 
     def _rewrite(self) -> None:
-        self._host.node.aof_rewriter.request_rewrite()
+        self._host.node.persistence.aof_rewriter.request_rewrite()
 
     def _cut(self) -> None:
         self._host.disk.changes_left = None

@@ -135,7 +135,7 @@ class History:
         if "appendonly" in self._plan.settings or self._cluster.write_acks or shard.missing_keys:
             return
         others = (each for each in shard.hosts if each is not host and each.world.alive)
-        has_copy = any(each.node.core_host.replication_status().has_keys for each in others)
+        has_copy = any(each.node.server.stored_count() for each in others)
         if self._stopped.issuperset(shard.hosts) and not has_copy:
             self._emptied.append(shard)
 

@@ -30,10 +30,7 @@ from starling.cluster.node.migration.atomic.visibility import Visibility
 from starling.cluster.node.migration.atomic.write_router import WriteRouter
 from starling.cluster.node.migration.keys.late_asking import LateAsking
 from starling.cluster.node.migration.saving import ImportSaver
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.data_set import DataSet
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.hooks import RequestHooks
 from starling.cluster.node.runtime.log import Log
@@ -56,7 +53,6 @@ class Migrations:
 
     def __init__(
         self,
-        *,
         world: World,
         log: Log,
         server: Server,
@@ -64,10 +60,7 @@ class Migrations:
         engine: Engine,
         write_acks: WriteAcks,
         clients: Clients,
-        data_set: DataSet,
-        rdb: RdbPersistence,
-        aof: AofWriter,
-        aof_rewriter: AofRewriter,
+        persistence: Persistence,
         background: Background,
         hooks: RequestHooks,
     ) -> None:
@@ -77,13 +70,13 @@ class Migrations:
         self._core = core
         self._engine = engine
         self._clients = clients
-        self._data_set = data_set
-        self._rdb = rdb
-        self._aof = aof
+        self._data_set = persistence.data_set
+        self._rdb = persistence.rdb
+        self._aof = persistence.aof
         self._hooks = hooks
         self._context = JobContext(world, server, core, engine, hooks, self)
-        self._records = MigrationRecords(world, server, core, write_acks, aof.sync_soon)
-        self._saver = ImportSaver(world, server, core, engine, rdb, aof, aof_rewriter)
+        self._records = MigrationRecords(world, server, core, write_acks, self._aof.sync_soon)
+        self.saver = ImportSaver(world, server, core, engine, persistence)
         self._late_asking = LateAsking(world, server, core, engine, self._ask_source)
         self._bandwidth = Bandwidth(self._max_bandwidth, world.now_ms)
         self._visibility = Visibility(server, core)
@@ -97,7 +90,6 @@ class Migrations:
         """The bytes that the ended exports (True) and imports (False) have transferred."""
         server.slot_state.on_migrations_changed = self._visibility.update
         server.slot_state.on_loaded = partial(self._abort_all, "The data was replaced")
-        aof.on_synced = self._aof_synced
 
     # The interface for commands
 
@@ -123,10 +115,10 @@ class Migrations:
         return self._add(self._new_import(task, is_verified=True)).task
 
     def save_imports(self) -> int:
-        return self._saver.request()
+        return self.saver.request()
 
     def has_saved(self, save_id: int) -> bool:
-        return self._saver.is_saved(save_id)
+        return self.saver.is_saved(save_id)
 
     def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
         return self._late_asking.is_redirected(session, keys)
@@ -171,7 +163,7 @@ class Migrations:
         return MigrationTask(migration_id, slots, source_id, target_id, is_export, self._world.unix_ms())
 
     def _new_import(self, task: MigrationTask, *, is_verified: bool) -> ImportJob:
-        return ImportJob(self._context, task, self._aof, self._records, self._saver, is_verified=is_verified)
+        return ImportJob(self._context, task, self._aof, self._records, self.saver, is_verified=is_verified)
 
     def _add(self, job: Job) -> Job:
         self._jobs[job.task.id] = job
@@ -225,7 +217,7 @@ class Migrations:
         """Executes `REPLCONF slot-migration ...`, which handshake.py describes."""
         if session.kind is Kind.REPLICA and argv[2] == handshake.UNSAVED:
             with suppress(ValueError):
-                self._saver.replica_reported(session.id, handshake.parse_count(argv[3]))
+                self.saver.replica_reported(session.id, handshake.parse_count(argv[3]))
                 self.replication_advanced()
             return NO_REPLY
         connection = self._clients.of(session)
@@ -374,15 +366,15 @@ class Migrations:
             if isinstance(job, ImportJob):
                 job.replication_advanced()
 
-    def _aof_synced(self) -> None:
-        self._saver.update()
+    def aof_synced(self) -> None:
+        self.saver.update()
         if self._core.slot_map.migrations:
             self.replication_advanced()
             self._hooks.after_requests()
 
     def tick(self) -> None:
         self._late_asking.tick()
-        self._saver.update()
+        self.saver.update()
         for job in list(self._jobs.values()):
             job.tick()
 

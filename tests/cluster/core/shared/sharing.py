@@ -32,7 +32,7 @@ class Sharing(Seeded):
         self.until(lambda: all(core(host).autopilot.state == "stable" for host in self.hosts), 20_000)
 
     def _connect(self, host):
-        receive, apply = core(host).receive, host.node.core_host.on_shared_effect
+        receive, apply = core(host).receive, host.node.cluster.shared.execute
 
         def on_effect(effect):
             if isinstance(effect, SharedAnswered):
@@ -40,7 +40,7 @@ class Sharing(Seeded):
             else:
                 apply(effect)
 
-        host.node.core_host.on_shared_effect = on_effect
+        host.node.cluster.shared.execute = on_effect
         core(host).receive = lambda *args: self.drops(host, args[-1]) or receive(*args)
 
     def start(self, *hosts):

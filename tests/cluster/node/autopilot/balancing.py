@@ -10,7 +10,9 @@ from tests.support.managed import id_of
 
 
 def meter_of(node):
-    return UsageMeter(node.world, node.server, node.core, node.rdb, node.migrations, node.background)
+    return UsageMeter(
+        node.world, node.server, node.core, node.persistence.rdb, node.cluster.migrations, node.background
+    )
 
 
 class RecordingCore:
@@ -31,7 +33,9 @@ class Balancing(Moving):
         self.meter, self.target_meter = meter_of(self.source.node), meter_of(self.target.node)
         node = self.source.node
         self.core = RecordingCore(node.core)
-        self.mover = Mover(node.world, node.server, self.core, node.migrations, node.background, self.meter)
+        self.mover = Mover(
+            node.world, node.server, self.core, node.cluster.migrations, node.background, self.meter
+        )
         self._tick()
 
     def _tick(self):

@@ -58,7 +58,9 @@ class Managed(Cluster):
         """Requests a change on a node, and returns the error."""
         answers = []
         node = (via or self.alive()[-1]).node
-        node.autopilot.change(Change(kind, shape or Shape(), node_id), lambda error, _: answers.append(error))
+        node.cluster.autopilot.change(
+            Change(kind, shape or Shape(), node_id), lambda error, _: answers.append(error)
+        )
         node.after_requests()
         self.until(lambda: bool(answers), 6000)
         return answers[0]

@@ -93,7 +93,9 @@ def test_a_restart_with_the_old_directives_keeps_the_new_shape():
 @pytest.mark.parametrize("kind", [StepKind.ATTACH, StepKind.MOVE])
 def test_a_successor_finishes_the_work_of_a_dead_coordinator(kind):
     cluster = Managed(3)
-    cluster.coordinator().node.autopilot.change(Change(ChangeKind.SHAPE, Shape(4, 1)), lambda *_: None)
+    cluster.coordinator().node.cluster.autopilot.change(
+        Change(ChangeKind.SHAPE, Shape(4, 1)), lambda *_: None
+    )
     cluster.until(lambda: (step := cluster.open_step()) is not None and step.kind is kind, 30_000)
     first = cluster.coordinator()
     term = first.node.core.autopilot.term
@@ -150,7 +152,7 @@ def test_a_released_replica_that_crashes_before_its_files_are_emptied_comes_back
     cluster = Managed(1)
     replica = a_replica(cluster)
     assert replica.call("DBSIZE") > 0
-    monkeypatch.setattr(replica.node.autopilot, "delete_obsolete_data", lambda: None)
+    monkeypatch.setattr(replica.node.cluster.autopilot, "delete_obsolete_data", lambda: None)
     assert cluster.change(ChangeKind.DRAIN, node_id=replica.node.core.me.node_id) == ""
     cluster.until(lambda: not replica.node.core.me.is_replica, 30_000)
     restart(replica)

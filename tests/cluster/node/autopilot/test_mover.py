@@ -68,7 +68,7 @@ def test_a_step_is_canceled_before_or_during_its_migration():
     cluster = Balancing()
     cluster.begin(TEN_SLOTS)
     cluster.mover.cancel(7)
-    assert (cluster.outcome(), cluster.source.node.migrations.tasks()) == (CANCELED, [])
+    assert (cluster.outcome(), cluster.source.node.cluster.migrations.tasks()) == (CANCELED, [])
     cluster.put(5460, *[1000] * 100)
     cluster.configure(cluster.source, BANDWIDTH, 10_000)
     cluster.begin(TEN_SLOTS)

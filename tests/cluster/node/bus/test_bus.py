@@ -143,8 +143,8 @@ def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes]
             raw.link.write(chunk)
         single.network.send_datagram(chunk, ("10.9.9.9", 1), (HOST, BUS_PORT))
     single.simulation.run_for(50)
-    assert single.node.bus is not None
-    assert single.node.bus.stats.corrupt >= len(chunks)
+    assert single.node.cluster.bus is not None
+    assert single.node.cluster.bus.stats.corrupt >= len(chunks)
     assert single.connect().send(b"PING\r\n") == b"+PONG\r\n"
 
 
@@ -156,8 +156,8 @@ def test_a_flood_of_malformed_datagrams_is_logged_once_a_second() -> None:
         single.simulation.run_for(1)
     lines = [line for line in single.world.lines if "Bad frame" in line]
     assert 2 <= len(lines) <= 5
-    assert single.node.bus is not None
-    assert single.node.bus.stats.corrupt == 3000
+    assert single.node.cluster.bus is not None
+    assert single.node.cluster.bus.stats.corrupt == 3000
 
 
 def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
@@ -169,8 +169,8 @@ def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
         damaged[end] ^= 0x40
         single.network.send_datagram(bytes(damaged), ("10.9.9.9", 1), (HOST, BUS_PORT))
     single.simulation.run_for(50)
-    assert single.node.bus is not None
-    assert single.node.bus.stats.corrupt == 2 * len(frame)
+    assert single.node.cluster.bus is not None
+    assert single.node.cluster.bus.stats.corrupt == 2 * len(frame)
 
 
 @pytest.mark.slow

@@ -14,12 +14,12 @@ PROBE = Probe(ID, 1, 1, 0, 0, 0)
 def test_only_messages_of_the_filtered_type_are_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     single = SingleNode(cluster_enabled="yes", enable_debug_command="yes")
     got: list[Message] = []
-    assert single.node.driver is not None
-    monkeypatch.setattr(single.node.driver, "receive", lambda _source, message: got.append(message))
+    assert single.node.cluster.driver is not None
+    monkeypatch.setattr(single.node.cluster.driver, "receive", lambda _source, message: got.append(message))
     raw = single.connect()
     for number, arrived in ((b"0", 0), (b"1", 1), (b"-1", 2)):
         assert raw.send(b"DEBUG DROP-CLUSTER-PACKET-FILTER " + number + b"\r\n") == b"+OK\r\n"
-        single.node.core_host.receive(Address("10.0.0.2", 17000), PROBE)
+        single.node.cluster.core_host.receive(Address("10.0.0.2", 17000), PROBE)
         assert len(got) == arrived
 
 

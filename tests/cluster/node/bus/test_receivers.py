@@ -145,11 +145,11 @@ def test_a_running_cluster_names_the_receiver_of_every_answer():
     for host in cluster.hosts:
         assert host.call("CONFIG", "SET", "cluster-shards", "3") == b"OK"
 
-        def watched(to, message, *, send=host.node.bus.send, **how):
+        def watched(to, message, *, send=host.node.cluster.bus.send, **how):
             (named if how["receiver"] else unnamed).add(type(message))
             send(to, message, **how)
 
-        host.node.bus.send = watched
+        host.node.cluster.bus.send = watched
     cluster.simulation.run_for(5000)
     cluster.hosts[0].crash()
     cluster.until(lambda: cluster.hosts[3].node.core.agreed_in_sync is not None, 10_000)

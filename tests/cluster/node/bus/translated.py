@@ -84,4 +84,4 @@ class Translated(Seeded):
 
     def rejected(self):
         """Returns the number of frames that the nodes could not authenticate."""
-        return sum(host.node.bus.stats.unauthenticated for host in self.alive())
+        return sum(host.node.cluster.bus.stats.unauthenticated for host in self.alive())

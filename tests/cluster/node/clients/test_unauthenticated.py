@@ -135,7 +135,7 @@ def test_silent_bus_links_do_not_lock_out_members():
     cluster = monitored()
     for _ in range(bus.LINKS_MAX + 1):
         Client(cluster, cluster.primary, BUS).link.write(PLAIN_LINK + b"\0\1")
-    assert len(cluster.primary.node.bus.describe()) < 10
+    assert len(cluster.primary.node.cluster.bus.describe()) < 10
 
 
 def test_a_client_that_logs_in_and_blocks_in_one_pipeline_is_not_replaced():

@@ -50,7 +50,7 @@ class Script:
         self.inputs = Count()
         self._ticks = list(ticks)
         self._effects: list[Effect] = []
-        self.driver = CoreDriver(self.world, cast(Core, self), cast(Bus, self), self, "nodes.conf")
+        self.driver = CoreDriver(self.world, cast(Core, self), cast(Bus, self), self, "nodes.conf", Count(-1))
 
     # Fake core
     def receive(self, now_ms: int, source: Address, message: Message) -> None:
@@ -88,6 +88,9 @@ class Script:
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None:
         self.events.append(("dropped", slots))
+
+    def save_failed(self) -> None:
+        pass
 
     def serving_changed(self) -> None:
         self.events.append("serving")

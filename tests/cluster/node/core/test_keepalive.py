@@ -22,7 +22,7 @@ def stack(*modules):
 def keep_alive_of(world, node):
     node.server.options.cluster_node_timeout = 1000
     node.server.scripting.running = None
-    return KeepAlive(world, node.log, node.server, node.driver, node.data_set)
+    return KeepAlive(world, node.log, node.server, node.cluster.driver, node.persistence.data_set)
 
 
 def test_code_that_uses_the_core_or_the_sockets_is_not_interrupted():
@@ -56,9 +56,9 @@ def test_a_node_in_an_endless_loop_stops_answering_probes():
     keep_alive = keep_alive_of(Mock(), node)
     for busy_ms in (LIMIT_MIN_MS, LIMIT_MIN_MS + 20, LIMIT_MIN_MS + 40):
         keep_alive(busy_ms, stack(SORT))
-    assert (node.driver.run_while_busy.call_count, node.log.call_count) == (1, 1)
+    assert (node.cluster.driver.run_while_busy.call_count, node.log.call_count) == (1, 1)
     keep_alive(100, stack(SORT))
-    assert node.driver.run_while_busy.call_count == 2
+    assert node.cluster.driver.run_while_busy.call_count == 2
 
 
 def test_a_function_that_never_yields_stops_the_probes_at_the_script_timeout():
@@ -68,11 +68,11 @@ def test_a_function_that_never_yields_stops_the_probes_at_the_script_timeout():
     node.server.options.configure_mock(cluster_sick_failover=True, cluster_script_timeout_ms=500)
     for busy_ms in (500, 520):
         keep_alive(busy_ms, stack(SORT))
-    assert node.driver.run_while_busy.call_count == 1
+    assert node.cluster.driver.run_while_busy.call_count == 1
 
 
 def test_an_error_does_not_reach_the_interrupted_command():
     world, node = Mock(), Mock()
-    node.driver.run_while_busy.side_effect = OSError
+    node.cluster.driver.run_while_busy.side_effect = OSError
     keep_alive_of(world, node)(100, stack(SORT))
     world.report_error.assert_called_once()

@@ -72,7 +72,7 @@ def test_only_a_primary_retries_a_failed_save_within_half_a_node_timeout(directi
     cluster.write()
     fail_saves(cluster, *cluster.hosts)
     config_set(cluster.hosts, "save", "1 1")
-    primary, replica = cluster.primary.node.rdb, cluster.replica.node.rdb
+    primary, replica = cluster.primary.node.persistence.rdb, cluster.replica.node.persistence.rdb
     before = primary.saves, replica.saves
     cluster.run(7000)
     assert (primary.saves - before[0], replica.saves - before[1]) == (retries, 1)
@@ -80,7 +80,7 @@ def test_only_a_primary_retries_a_failed_save_within_half_a_node_timeout(directi
 
 def test_a_save_that_takes_long_to_fail_is_retried_as_rarely_as_in_redis(monkeypatch):
     cluster = Unsharded()
-    world, rdb = cluster.primary.world, cluster.primary.node.rdb
+    world, rdb = cluster.primary.world, cluster.primary.node.persistence.rdb
     ended = rdb._ended
     monkeypatch.setattr(
         rdb, "_ended", lambda *args: world.call_at(world.now_ms() + 300, lambda: ended(*args))

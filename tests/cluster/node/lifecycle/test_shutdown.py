@@ -83,7 +83,7 @@ def test_a_client_that_sent_shutdown_gets_an_error_when_the_save_fails(
     single, _replica = with_silent_replica()
     raw = single.connect()
     assert raw.send(b"SHUTDOWN SAVE\r\n") == b""
-    monkeypatch.setattr(single.node.rdb, "write", lambda: "ERR")
+    monkeypatch.setattr(single.node.persistence.rdb, "write", lambda: "ERR")
     assert raw.take(6000) == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
     assert raw.send(b"SET a 2\r\n") == b"+OK\r\n"
     assert single.logged("Errors trying to shut down the server. Check the logs for more information.")

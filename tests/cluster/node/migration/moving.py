@@ -58,7 +58,8 @@ class Moving(Migrating):
         self.until(
             lambda: (
                 not any(
-                    node.core.slot_map.migrations or any(each.is_running for each in node.migrations.tasks())
+                    node.core.slot_map.migrations
+                    or any(each.is_running for each in node.cluster.migrations.tasks())
                     for node in nodes
                 )
             ),

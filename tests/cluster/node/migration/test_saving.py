@@ -140,11 +140,11 @@ def test_only_nodes_with_save_points_save():
     moving = Moving(replicas=1)
     moving.configure(moving.target_replica, "save", "3600 1")
     moving.fill(KEYS)
-    before = moving.target.node.rdb.saves
+    before = moving.target.node.persistence.rdb.saves
     moving.move()
-    assert moving.target_replica.node.rdb.saves
+    assert moving.target_replica.node.persistence.rdb.saves
     moving.run(3000)
-    assert moving.target.node.rdb.saves == before
+    assert moving.target.node.persistence.rdb.saves == before
 
 
 @pytest.mark.parametrize("who", ["source", "target", "target_replica"])
@@ -161,14 +161,14 @@ def test_a_move_completes_with_a_node_of_an_earlier_release(who):
 
 def test_keys_that_arrive_one_by_one_are_saved_soon_with_few_forks():
     moving = saved(0, 1, **SAVE_POINTS)
-    before = moving.target.node.rdb.saves
+    before = moving.target.node.persistence.rdb.saves
     moving.open()
     for number in range(KEYS):
         assert moving.migrate(f"{TAG}{number}") == b"OK"
         moving.run(50)
     moving.finish()
     moving.run(1300)
-    assert moving.target.node.rdb.saves - before <= 4
+    assert moving.target.node.persistence.rdb.saves - before <= 4
     restart(moving, without=[moving.target])
     assert moving.target_replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     assert served_keys(moving) == KEYS
@@ -207,7 +207,7 @@ def test_migrate_from_an_aof_to_a_target_without_one_succeeds():
 
 def test_migrate_keeps_the_keys_if_the_target_does_not_confirm_the_fsync(monkeypatch):
     moving = saved(appendonly="yes", appendfsync="no")
-    monkeypatch.setattr(moving.target.node.aof, "sync_soon", lambda: None)
+    monkeypatch.setattr(moving.target.node.persistence.aof, "sync_soon", lambda: None)
     moving.open()
     assert moving.migrate(f"{TAG}0", timeout_ms=500).startswith(b"IOERR")
     assert moving.stored(moving.source) == KEYS

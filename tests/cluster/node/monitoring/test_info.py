@@ -23,8 +23,8 @@ def test_every_latency_event_is_recorded_or_listed() -> None:
     raw.send(b"CONFIG SET appendfsync everysec\r\nBGREWRITEAOF\r\n", 1000)
     for _ in range(2):  # The second write meets the fsync of the first.
         single.node.server.aof_buffer.pending += encode_command([b"PING"])
-        single.node.aof.flush(force=True)
-        single.node.aof.sync_soon()
+        single.node.persistence.aof.flush(force=True)
+        single.node.persistence.aof.sync_soon()
     assert single.node.engine_host.info_fields("persistence")["aof_pending_bio_fsync"] == 1
     raw.send(encode_command([b"SADD", b"set", *LARGE_SET]), 500)
     single.node.server.databases[0].delete(b"set")

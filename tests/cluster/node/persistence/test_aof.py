@@ -118,7 +118,7 @@ def test_the_aof_can_be_enabled_and_disabled_at_runtime(single: SingleNode, raw:
     raw.send(SET)
     assert raw.send(b"CONFIG SET appendonly yes\r\n") == b"+OK\r\n"
     raw.send(b"SET b 2\r\n")
-    assert single.node.aof.state == "on"
+    assert single.node.persistence.aof.state == "on"
     single.restart(appendonly="yes")
     raw = single.connect()
     assert raw.send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
@@ -157,6 +157,6 @@ def test_waitaof_waits_for_the_first_base_file(raw: RawClient) -> None:
 
 def test_enabling_an_enabled_aof_changes_nothing() -> None:
     single = aof_node()
-    name = single.node.aof.folder.manifest.increments[-1].name
+    name = single.node.persistence.aof.folder.manifest.increments[-1].name
     assert single.connect().send(b"CONFIG SET appendonly yes\r\n", wait_ms=500) == b"+OK\r\n"
-    assert single.node.aof.folder.manifest.increments[-1].name == name
+    assert single.node.persistence.aof.folder.manifest.increments[-1].name == name

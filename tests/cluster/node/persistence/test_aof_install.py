@@ -44,7 +44,7 @@ def test_always_fsyncs_both_files_while_either_manifest_may_survive(seed, monkey
 @pytest.mark.parametrize("recovers", [False, True])
 def test_a_manifest_that_is_in_place_despite_an_error_misses_no_write(recovers, monkeypatch):
     writer = Writer(appendfsync="always")
-    folder = writer.single.node.aof.folder
+    folder = writer.single.node.persistence.aof.folder
     write = folder.write_rewritten
 
     def fail_at_the_end(manifest):
@@ -93,7 +93,7 @@ def test_files_without_a_manifest_are_neither_replayed_nor_overwritten():
 
 def test_a_failed_write_to_the_next_file_fails_only_the_rewrite(monkeypatch):
     writer, bystanders = rewriting_slowly(), []
-    aof = writer.single.node.aof
+    aof = writer.single.node.persistence.aof
     drop = aof.drop_increment
 
     def drop_and_reuse_the_memory():

@@ -72,7 +72,7 @@ def test_aof_growth_triggers_an_automatic_rewrite() -> None:
         raw.send(b"SET a 1\r\n", wait_ms=5)
     single.simulation.run_for(500)
     assert single.logged("Starting automatic rewriting of AOF on ")
-    assert single.node.aof.size_bytes < 2048
+    assert single.node.persistence.aof.size_bytes < 2048
 
 
 def test_a_failed_rewrite_is_reported_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,7 +125,9 @@ def test_a_replicas_aof_contains_the_full_sync_and_the_stream() -> None:
     two.call("SET", "own", "1")
     one.call("SET", "copied", "1")
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
-    cluster.until(lambda: two.node.replication.link_up and not two.node.aof_rewriter.is_running, 20_000)
+    cluster.until(
+        lambda: two.node.replication.link_up and not two.node.persistence.aof_rewriter.is_running, 20_000
+    )
     client = cluster.client(one.host)
     for args in (("MULTI",), ("SET", "a", "1"), ("SET", "b", "2"), ("EXEC",)):
         client.call(*args)
@@ -135,7 +137,7 @@ def test_a_replicas_aof_contains_the_full_sync_and_the_stream() -> None:
     one.crash()
     two.start()
     assert [two.call("GET", key) for key in ("own", "copied", "a", "b")] == [None, b"1", b"1", b"2"]
-    name = two.node.aof.folder.manifest.increments[-1].name
+    name = two.node.persistence.aof.folder.manifest.increments[-1].name
     written = two.disk.contents[f"appendonlydir/{name}"]
     assert written.count(encode_command([b"MULTI"])) == written.count(encode_command([b"EXEC"])) == 1
 
@@ -191,7 +193,7 @@ def test_writes_buffered_on_a_full_disk_survive_any_rewrite_outcome(
     single = filled()
     raw = single.connect()
     children = fake_children(monkeypatch)
-    old = single.node.aof.folder.manifest.increments[-1].name
+    old = single.node.persistence.aof.folder.manifest.increments[-1].name
     with monkeypatch.context() as full:
         full.setattr(SimAppendFile, "write", disk_full)
         assert raw.send(b"RPUSH l 4\r\nSELECT 1\r\nSET c 1\r\nSELECT 0\r\n").startswith(b":4\r\n")
@@ -199,15 +201,15 @@ def test_writes_buffered_on_a_full_disk_survive_any_rewrite_outcome(
         assert raw.send(b"SET a refused\r\n").startswith(b"-MISCONF Errors writing to the AOF file")
     single.node.engine.propagate(1, [b"SET", b"c", b"2"])
     if end == "switched off":
-        single.node.aof_rewriter.switch_off()
+        single.node.persistence.aof_rewriter.switch_off()
     else:
         with monkeypatch.context() as full:
             if end == "no manifest":
-                full.setattr(single.node.aof.folder, "write_rewritten", disk_full)
+                full.setattr(single.node.persistence.aof.folder, "write_rewritten", disk_full)
             children[0].end("failed" if end == "failure" else "")
             single.simulation.run_for(2000)
         assert single.logged("AOF write error looks solved")
-        assert (single.node.aof.folder.manifest.increments[-1].name == old) == (end != "success")
+        assert (single.node.persistence.aof.folder.manifest.increments[-1].name == old) == (end != "success")
         assert raw.send(b"RPUSH l 5\r\n") == b":5\r\n"
     assert restarted(single).endswith(b":4\r\n" if end == "switched off" else b":5\r\n")
     assert single.connect().send(b"SELECT 1\r\nGET c\r\n") == b"+OK\r\n$1\r\n2\r\n"
@@ -271,5 +273,5 @@ def test_a_failed_fsync_leads_to_one_rewrite(monkeypatch: pytest.MonkeyPatch) ->
         single.simulation.run_for(3000)
     single.world.files.truncate("appendonlydir/appendonly.aof.1.incr.aof", 0)  # as the kernel may
     single.simulation.run_for(3000)
-    assert single.node.aof_rewriter.count == 1
+    assert single.node.persistence.aof_rewriter.count == 1
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$-1\r\n:3\r\n"

@@ -42,7 +42,7 @@ class Slow:
 
 def test_the_event_loop_runs_between_slices(single: SingleNode, raw: RawClient) -> None:
     slow = Slow(single, 3)
-    single.node.loading.begin(slow.work(), slow, slow.ends.append)
+    single.node.persistence.loading.begin(slow.work(), slow, slow.ends.append)
     assert single.node.server.loading
     fields = single.node.engine_host.info_fields("persistence")
     assert (fields["loading"], fields["async_loading"], fields["loading_loaded_perc"]) == (1, 0, "25.00")
@@ -58,16 +58,16 @@ def test_reads_are_served_during_async_loading_but_not_normal_loading(single: Si
     raw.send(b"SET a 1\r\n")
     waiting: Work = iter([False])
     slow = Slow(single, 0)
-    single.node.loading.begin(waiting, slow, slow.ends.append)
+    single.node.persistence.loading.begin(waiting, slow, slow.ends.append)
     assert raw.send(b"GET a\r\nPING\r\nBGSAVE\r\nECHO x\r\n") == LOADING * 3 + b"$1\r\nx\r\n"
     assert b"loading:1" in raw.send(b"INFO persistence\r\n")
-    single.node.loading.stop()
+    single.node.persistence.loading.stop()
     assert slow.ends == []
-    single.node.loading.begin(iter([False]), slow, slow.ends.append, serves_meanwhile=True)
+    single.node.persistence.loading.begin(iter([False]), slow, slow.ends.append, serves_meanwhile=True)
     assert raw.send(b"GET a\r\nPING\r\nBGSAVE\r\n") == b"$1\r\n1\r\n+PONG\r\n" + LOADING
     info = raw.send(b"INFO persistence\r\n")
     assert b"\r\nloading:0\r\nasync_loading:1\r\n" in info
-    single.node.loading.wake()
+    single.node.persistence.loading.wake()
     single.simulation.run_for(5)
     assert slow.ends == [None]
     assert raw.send(b"BGSAVE\r\n") == b"+Background saving started\r\n"
@@ -79,7 +79,7 @@ def test_a_shutdown_during_loading_saves_nothing() -> None:
     raw.send(b"SET a 1\r\nSAVE\r\nSET a 2\r\n")
     saved = dict(single.disk.contents)
     slow = Slow(single, 0)
-    single.node.loading.begin(iter([False]), slow, slow.ends.append)
+    single.node.persistence.loading.begin(iter([False]), slow, slow.ends.append)
     raw.send(b"SHUTDOWN\r\n")
     assert single.world.exit_code == 0
     assert single.disk.contents["dump.rdb"] == saved["dump.rdb"]
@@ -87,7 +87,7 @@ def test_a_shutdown_during_loading_saves_nothing() -> None:
 
 def test_a_load_error_is_passed_to_the_callback(single: SingleNode) -> None:
     slow = Slow(single, 2, "dump.rdb: bad at offset 9")
-    single.node.loading.begin(slow.work(), slow, slow.ends.append)
+    single.node.persistence.loading.begin(slow.work(), slow, slow.ends.append)
     single.simulation.run_for(10)
     assert [str(end) for end in slow.ends] == ["dump.rdb: bad at offset 9"]
     assert not single.node.server.loading

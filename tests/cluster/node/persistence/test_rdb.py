@@ -89,7 +89,7 @@ def test_a_save_and_a_rewrite_can_be_scheduled_after_each_other() -> None:
         b"-ERR Background append only file rewriting already in progress",
     ]
     single.simulation.run_for(1000)
-    assert single.node.rdb.saves == 1
+    assert single.node.persistence.rdb.saves == 1
     reply = raw.send(b"BGSAVE\r\nBGREWRITEAOF\r\nBGSAVE SCHEDULE\r\n")
     assert reply == (
         b"+Background saving started\r\n+Background append only file rewriting scheduled\r\n"
@@ -106,7 +106,7 @@ def test_a_transaction_only_schedules_background_saves() -> None:
         b"*3\r\n+Background saving scheduled\r\n+Background append only file rewriting scheduled\r\n+OK\r\n"
     )
     single.simulation.run_for(1000)
-    assert single.node.rdb.saves == 1
+    assert single.node.persistence.rdb.saves == 1
     assert single.node.engine_host.info_fields("persistence")["aof_rewrites"] == 1
 
 
@@ -138,7 +138,7 @@ def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
     assert one.call("WAIT", "1", "5000") == 1
     offset = two.node.replication.offset
     restart(two)
-    assert two.node.rdb.aux[b"repl-offset"] == b"%d" % offset
+    assert two.node.persistence.rdb.aux[b"repl-offset"] == b"%d" % offset
     assert [two.call("GET", key) for key in ("old", "new")] == [None, b"1"]
 
 
@@ -183,7 +183,7 @@ def test_flushall_empties_the_rdb_file_in_the_background_and_overtakes_no_save(s
     assert writer.raw.send(b"FLUSHALL\r\nSET later-key 1\r\n") == b"+OK\r\n" * 2
     writer.disk.fault = None
     if saves_again:
-        writer.single.node.rdb.save()
+        writer.single.node.persistence.rdb.save()
     writer.raw.take(200)
     saved = writer.disk.contents["dump.rdb"]
     assert (b"first-key" in saved, b"later-key" in saved) == (False, saves_again)

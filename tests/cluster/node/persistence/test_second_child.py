@@ -21,7 +21,7 @@ def test_a_full_sync_waits_for_a_rewrite(free_bytes, waits):
 def test_a_save_point_waits_for_another_child(monkeypatch):
     cluster, (host,) = standalone(1)
     limit_cgroup(host, MB, MB)
-    monkeypatch.setattr(type(host.node.rdb.children), "is_running", True)
+    monkeypatch.setattr(type(host.node.persistence.rdb.children), "is_running", True)
     host.call("CONFIG", "SET", "save", "1 1")
     host.call("SET", "k", "v")
     cluster.simulation.run_for(3000)

@@ -11,7 +11,7 @@ class Writer:
     def __init__(self, **settings):
         self.single = SingleNode(appendonly="yes", **settings)
         self.raw, self.disk = self.single.connect(), self.single.disk
-        self.rewriter = self.single.node.aof_rewriter
+        self.rewriter = self.single.node.persistence.aof_rewriter
         self.count = 0
         self.write()
 

@@ -18,7 +18,7 @@ SETTINGS = {"appendonly": "yes", "repl_backlog_size": "16kb", "enable_debug_comm
 class Nodes(Unsharded):
     def __init__(self, **settings):
         super().__init__(**SETTINGS | settings)
-        self.until(lambda: all(host.node.aof.matches_memory for host in self.hosts), 5000)
+        self.until(lambda: all(host.node.persistence.aof.matches_memory for host in self.hosts), 5000)
         self.write()
         self.run(1500)
         self.full_syncs = 0
@@ -39,7 +39,9 @@ class Nodes(Unsharded):
     def rewrite(self):
         for host in self.alive():
             host.call("BGREWRITEAOF")
-        self.until(lambda: not any(host.node.aof_rewriter.is_running for host in self.alive()), 5000)
+        self.until(
+            lambda: not any(host.node.persistence.aof_rewriter.is_running for host in self.alive()), 5000
+        )
 
     def stop(self, how, *hosts):
         for host in hosts:
@@ -121,7 +123,7 @@ def test_only_writes_that_the_successor_lacks_need_a_full_sync(request_, full_sy
     nodes.isolate(nodes.primary)
     nodes.send(nodes.primary.host, *request_.split())
     nodes.run(10)
-    nodes.primary.node.aof.flush_and_sync()
+    nodes.primary.node.persistence.aof.flush_and_sync()
     nodes.primary.crash()
     nodes.await_successor()
     nodes.network.heal()

@@ -57,7 +57,7 @@ def test_two_snapshots_of_a_lone_node_have_no_common_history(is_release_1_0):
     cluster, (primary, clone) = standalone(2)
     if is_release_1_0:
         aux = {b"repl-id": b"a" * 40, b"repl-offset": b"7", b"repl-stream-db": b"0"}
-        primary.node.rdb._own_aux = aux.copy
+        primary.node.persistence.rdb._own_aux = aux.copy
     for host in (clone, primary):
         primary.call("INCR", "n")
         primary.call("SAVE")
@@ -100,7 +100,9 @@ def test_a_snapshot_of_only_the_functions_needs_a_full_sync():
     primary.call("SET", "k", "1")
     replicate(cluster, replica, primary)
     replica.crash()
-    put_files(replica, {"dump.rdb": b"".join(primary.node.rdb.snapshot(parts=frozenset({"functions"})))})
+    put_files(
+        replica, {"dump.rdb": b"".join(primary.node.persistence.rdb.snapshot(parts=frozenset({"functions"})))}
+    )
     replica.start()
     replicate(cluster, replica, primary)
     assert replica.call("GET", "k") == b"1"
@@ -153,7 +155,9 @@ def test_a_restart_brings_the_primarys_unpropagated_change(starts_as_replica, mo
     replicate(cluster, replica, primary)
     primary.call("EVAL", "redis.set_repl(redis.REPL_AOF) redis.call('INCR', 'n')", "0")
     replica.crash()
-    monkeypatch.setattr(type(primary.node.data_set), "_starts_as_replica", lambda _: starts_as_replica)
+    monkeypatch.setattr(
+        type(primary.node.persistence.data_set), "_starts_as_replica", lambda _: starts_as_replica
+    )
     replica.start()
     replicate(cluster, replica, primary)
     assert replica.call("GET", "n") == b"1"
@@ -207,8 +211,12 @@ def test_one_full_sync_settles_an_unpropagated_change(is_release_1_0):
     cluster, (primary, replica) = standalone(2, appendonly="yes", enable_debug_command="yes")
     replicate(cluster, replica, primary)
     if is_release_1_0:
-        primary.node.rdb.aux = {b"repl-id": b"a" * 40, b"repl-offset": b"7", b"repl-stream-db": b"0"}
-        primary.node.data_set._allow_partial_resync()
+        primary.node.persistence.rdb.aux = {
+            b"repl-id": b"a" * 40,
+            b"repl-offset": b"7",
+            b"repl-stream-db": b"0",
+        }
+        primary.node.persistence.data_set._allow_partial_resync()
     else:
         primary.call("DEBUG", "POPULATE", "1")
     for _ in range(3):
@@ -250,7 +258,7 @@ def test_a_primary_without_tokens_cannot_continue_a_changed_aof(monkeypatch):
     replica.call("DEBUG", "POPULATE", "1")
     replica.call("BGREWRITEAOF")
     cluster.run(2000)
-    monkeypatch.setattr(type(primary.node.data_set), "_starts_as_replica", lambda _: True)
+    monkeypatch.setattr(type(primary.node.persistence.data_set), "_starts_as_replica", lambda _: True)
     restart_under(cluster, replica, primary)
     cluster.run(2000)
     assert (primary.node.replication.partial_syncs, replica.call("DBSIZE")) == (1, 0)
@@ -260,7 +268,7 @@ def test_a_failed_reload_needs_a_full_sync():
     cluster, (primary, replica) = standalone(2, enable_debug_command="yes")
     primary.call("SET", "k", "1")
     replicate(cluster, replica, primary)
-    replica.node.rdb.snapshot = lambda *_, **__: iter([b"damaged"])
+    replica.node.persistence.rdb.snapshot = lambda *_, **__: iter([b"damaged"])
     replica.call("DEBUG", "RELOAD")
     assert replica.call("DBSIZE") == 0
     replica.call("REPLICAOF", "NO", "ONE")
@@ -271,14 +279,14 @@ def test_a_failed_reload_needs_a_full_sync():
 def test_resetting_the_statistics_hides_no_replay_error(monkeypatch):
     cluster, (primary, replica) = standalone(2, appendonly="yes")
     replicate(cluster, replica, primary)
-    load = type(replica.node.data_set)._load_aof
+    load = type(replica.node.persistence.data_set)._load_aof
 
     def load_with_error(data_set, *args, **named):
         yield from load(data_set, *args, **named)
-        data_set._host.engine.apply([b"INCRBY", b"n", b"x"])
-        data_set._host.server.statistics.reset()
+        data_set.engine.apply([b"INCRBY", b"n", b"x"])
+        data_set.server.statistics.reset()
 
-    monkeypatch.setattr(type(replica.node.data_set), "_load_aof", load_with_error)
+    monkeypatch.setattr(type(replica.node.persistence.data_set), "_load_aof", load_with_error)
     restart_under(cluster, replica, primary)
     assert primary.node.replication.full_syncs == 2
 
@@ -292,7 +300,7 @@ def test_a_released_file_makes_way_during_the_next_rewrite():
     primary.call("CONFIG", "SET", "repl-backlog-aof-size", "0")
     primary.call("INCR", "n")
     cluster.run(300)
-    assert not primary.node.aof.folder.retained
+    assert not primary.node.persistence.aof.folder.retained
     fill_disk_while_it_has(primary.disk, old)
     assert primary.call("INCR", "n") == 3
 

@@ -87,7 +87,9 @@ def test_catching_up_after_a_restart_counts_as_syncing(monkeypatch, kind):
     def connect():
         if kind == "standalone":
             replica.call("REPLICAOF", primary.host, str(PORT))
-        cluster.until(lambda: replica.node.replication.link_up and replica.node.aof.matches_memory, 5000)
+        cluster.until(
+            lambda: replica.node.replication.link_up and replica.node.persistence.aof.matches_memory, 5000
+        )
 
     def report():
         fields, client = info_fields(replica.call("INFO", "replication")), cluster.client(replica.host)
@@ -141,7 +143,7 @@ def test_a_damaged_aof_never_replaces_an_intact_copy(kind, acks, index, then):
     assert shard.owner() is not damaged
     start_all(each for each in shard.hosts if not each.world.alive)
     shard.assert_nothing_lost()
-    shard.until(lambda: damaged.node.aof.matches_memory, 5000)
+    shard.until(lambda: damaged.node.persistence.aof.matches_memory, 5000)
     shard.run(200)
     kept = parse_manifest(damaged.disk.contents["appendonlydir/appendonly.aof.manifest.kept-1"])
     assert all(f"appendonlydir/{each.name}" in damaged.disk.contents for each in kept.files)

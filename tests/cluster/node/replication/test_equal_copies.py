@@ -25,7 +25,7 @@ def test_a_file_saved_by_a_transaction_has_all_of_it_and_its_offset(saving: str)
     Raw(cluster, one).send("MULTI", "INCR a", saving, "INCR b", "EXEC")
     saved = keys(one.node), one.node.replication.data_offset
     restart(one)
-    assert (keys(one.node), int(one.node.rdb.aux[b"repl-offset"])) == saved
+    assert (keys(one.node), int(one.node.persistence.rdb.aux[b"repl-offset"])) == saved
 
 
 @pytest.mark.parametrize("loading", ["DEBUG LOADAOF", "DEBUG RESTART"])
@@ -109,7 +109,7 @@ def test_a_full_sync_does_not_replace_the_data_under_a_running_script(
 def test_dbfilename_can_change_during_a_full_sync(side: str, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, (one, two) = standalone(2, repl_diskless_sync="no", dbfilename="old.rdb")
     node = one.node if side == "primary" else two.node
-    node.rdb.save()
+    node.persistence.rdb.save()
     node.options.dbfilename = "new.rdb"
     one.call("SET", "k", "1")
     log = Log.__call__
@@ -136,6 +136,8 @@ def test_copies_are_rebuilt_if_a_partial_write_cannot_be_propagated(
     fail_once(monkeypatch, Keyspace, method, skipped=1)
     fail_once(monkeypatch, failed_calls, "replacement_command")
     assert one.call(*request_text.split()).startswith(b"ERR out of memory")
-    cluster.until(lambda: caught_up(one, two) and one.node.aof.folder.manifest.base_sequence == 2, 20_000)
+    cluster.until(
+        lambda: caught_up(one, two) and one.node.persistence.aof.folder.manifest.base_sequence == 2, 20_000
+    )
     restart(one)
     assert keys(one.node) == keys(two.node) == left

@@ -20,7 +20,7 @@ def resync_slowly(shard, replica):
     shard.restart(replica)
     replica.node.replication.link.wants_full_sync = True
     release = hold_children(replica)
-    shard.until(lambda: replica.node.aof_rewriter.is_running, 10_000)
+    shard.until(lambda: replica.node.persistence.aof_rewriter.is_running, 10_000)
     shard.run(3000)
     return release
 
@@ -100,7 +100,7 @@ def test_writes_resume_soon_after_rewrites_stop_failing():
     shard.replica.disk.errors.fail("ENOSPC", ["child"])
     shard.restart(shard.replica)
     shard.replica.node.replication.link.wants_full_sync = True
-    shard.until(lambda: shard.replica.node.aof_rewriter.failures == 3, 10_000)
+    shard.until(lambda: shard.replica.node.persistence.aof_rewriter.failures == 3, 10_000)
     assert is_refused(shard)
     shard.replica.disk.errors.clear()
     shard.run(5000)
@@ -133,7 +133,7 @@ def test_waitaof_ignores_what_a_replica_had_fsynced_before_its_full_sync():
     shard.until(lambda: shard.owner() is shard.replica, 30_000)
     release = hold_children(shard.primary)
     shard.network.heal()
-    shard.until(lambda: shard.primary.node.aof_rewriter.is_running, 30_000)
+    shard.until(lambda: shard.primary.node.persistence.aof_rewriter.is_running, 30_000)
     client = shard.client(shard.replica.host)
     assert client.call("RPUSH", KEY, "0") == 1
     assert client.call("WAITAOF", "0", "1", "500") == [1, 0]
@@ -167,7 +167,7 @@ def test_a_rewritten_aof_has_a_position_from_the_start():
     shard.write()
     node = shard.primary.node
     shard.primary.call("BGREWRITEAOF")
-    shard.until(lambda: not node.aof_rewriter.is_running, 1000)
+    shard.until(lambda: not node.persistence.aof_rewriter.is_running, 1000)
     shard.restart(shard.primary)
     assert shard.primary.node.replication.position().id == node.replication.id
 

@@ -20,7 +20,7 @@ def resync(host):
 
 def begin_load(cluster, host):
     """Starts a full sync that stops once the old data is gone. Returns a function that lets it go on."""
-    load, released = host.node.rdb.load, []
+    load, released = host.node.persistence.rdb.load, []
 
     def held_load(**options):
         while not released:
@@ -29,9 +29,9 @@ def begin_load(cluster, host):
 
     def release():
         released.append(True)
-        host.node.loading.wake()
+        host.node.persistence.loading.wake()
 
-    host.node.rdb.load = held_load
+    host.node.persistence.rdb.load = held_load
     resync(host)
     cluster.until(lambda: host.node.server.loading, 5000)
     return release

@@ -56,7 +56,7 @@ def test_a_replica_that_acknowledges_a_write_no_longer_follows_the_winner(monkey
     shard = hide_a_win()
     winner, replica = shard.replicas
     with monkeypatch.context() as patch:
-        patch.setattr(replica.node.driver, "receive", lambda *_: None)
+        patch.setattr(replica.node.cluster.driver, "receive", lambda *_: None)
         shard.write(1)
         shard.primary.crash()
         shard.network.heal()

@@ -161,7 +161,6 @@ def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
     replication = single.node.replication
     assert replication.data.state.is_discarded
     assert replication.offset == 0
-    assert single.node.core_host.replication_status().offset == 0
     fresh_id = replication.id.encode()
     single.simulation.run_for(1100)
     assert primary.psync_ids[-1] == fresh_id != HISTORY

@@ -169,7 +169,7 @@ def test_a_new_node_that_holds_keys_takes_no_slot_and_is_not_overwritten():
 
 
 def test_the_usage_report_counts_the_keys():
-    assert InOtherDatabase().primary.node.autopilot._meter.usage().keys == 1
+    assert InOtherDatabase().primary.node.cluster.autopilot._meter.usage().keys == 1
 
 
 @pytest.mark.parametrize(

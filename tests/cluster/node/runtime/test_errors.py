@@ -36,7 +36,8 @@ class Broken:
 def test_a_failing_cron_step_does_not_skip_the_other_steps(part):
     single = SingleNode(appendonly="yes")
     raw = single.connect()
-    setattr(single.node, part, Broken(getattr(single.node, part), "tick"))
+    owner = single.node.persistence if part in ("aof_rewriter", "rdb") else single.node
+    setattr(owner, part, Broken(getattr(owner, part), "tick"))
     assert raw.send(b"SET short lived PX 50\r\nBLPOP nothing 1.2\r\n", 2500) == b"+OK\r\n*-1\r\n"
     assert raw.send(b"DBSIZE\r\n") == b":0\r\n"
     assert not single.disk.unsynced
@@ -90,7 +91,7 @@ def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging(si
 
 
 def test_a_shutdown_that_raises_is_aborted(single, raw):
-    single.node.rdb.stop = broken
+    single.node.persistence.rdb.stop = broken
     assert raw.send(b"SHUTDOWN\r\nSET key value\r\n").endswith(b"Check logs.\r\n+OK\r\n")
 
 
@@ -121,10 +122,10 @@ def test_the_cluster_timer_keeps_running_after_errors_without_a_busy_loop():
 
 def test_a_failed_role_change_is_retried():
     cluster, primary, replica = synced_pair()
-    primary.node.core_host.role_changed = broken
+    primary.node.cluster.core_host.role_changed = broken
     assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
-    del primary.node.core_host.role_changed
+    del primary.node.cluster.core_host.role_changed
     cluster.until(lambda: primary.node.replication.link_up, 10_000)
 
 
@@ -147,7 +148,7 @@ def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
 
 def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_casting_it():
     cluster, voter, replica = synced_pair()
-    election, bus, saved = voter.node.core._components.voter, voter.node.bus, []
+    election, bus, saved = voter.node.core._components.voter, voter.node.cluster.bus, []
     vote, send = election.receive_request, bus.send
 
     def watched(to, message, **how):

@@ -22,7 +22,7 @@ def codes(host):
 
 
 def differences(host):
-    return {each.key[1].decode(): each.state for each in host.node.shared.differences()}
+    return {each.key[1].decode(): each.state for each in host.node.cluster.shared.differences()}
 
 
 class Sharing(Unsharded):
@@ -73,4 +73,4 @@ class Sharing(Unsharded):
         self.settle()
 
     def _is_settled(self, host):
-        return super()._is_settled(host) and not host.node.shared.is_stale
+        return super()._is_settled(host) and not host.node.cluster.shared.is_stale

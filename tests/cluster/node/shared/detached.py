@@ -94,16 +94,20 @@ class _Node:
         folder, hashes = AofFolder(world.files, log, options), password_hashes(options)
         precedence = Precedence(world, log, options, core.shared.content, process.sources)
         preset_directives(options, core.shared.content, precedence, folder)
-        self.engine_host = host = NodeEngineHost(world, log, options, None, process)
+        self.engine_host = host = NodeEngineHost(world, log, options, None, process, self)
         clock, replication = Clock(world.unix_ms()), Replication(options, world.random)
         self.server = server = Server(
             options, clock, world.random, [Keyspace(clock, 0)], replication, None, host, clock.now_ms
         )
         acl_text = load_users(server.users, world.files, options)
         self.engine = Engine(server)
-        server.core, host._server, host._config_changes = core, server, self.config_changes
+        server.core = core
         self.passwords = JoinPasswords(log, server, core, precedence, hashes)
-        server.sharing = self.shared = SharedManager(self, core, precedence, folder)
+        files = SimpleNamespace(data_set=self.data_set, aof=SimpleNamespace(folder=folder))
+        server.sharing = self.shared = SharedManager(
+            world, log, server, core, self.engine, files, self.config_changes, precedence
+        )
+        self.cluster = SimpleNamespace(shared=self.shared)
         self.shared.start(acl_text)
 
     def start(self):
@@ -206,7 +210,7 @@ class Detached(Operator, DetachedSharing):
     """Takes the place of `Configured`."""
 
     def shut_down(self, host):
-        host.node.shared.stop()
+        host.node.cluster.shared.stop()
 
     def admits(self, host):
         host.start()

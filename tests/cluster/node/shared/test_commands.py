@@ -193,7 +193,7 @@ def test_an_oversized_change_fails_no_other_that_waits_with_it(cluster):
     node, replies = cluster.owner().node, []
     for number, rule in enumerate(rules):
         plan = partial(Draft.set_user, name=b"u%d" % number, rules=[rule.encode()], local=None)
-        node.shared.submit(None, plan, replies.append)
+        node.cluster.shared.submit(None, plan, replies.append)
     cluster.until(lambda: len(replies) == 4, 5000)
     assert [bool(user(cluster.replica, f"u{number}")) for number in range(4)] == [True, True, False, True]
 

@@ -572,7 +572,7 @@ def test_a_change_that_waits_for_another_takes_the_login_that_remains(configured
     cluster.do("ACL SETUSER u on resetpass >B", cluster.owner())
     first, second = (cluster.admin(cluster.owner(), STANDALONE) for _ in range(2))
     first.send("ACL", *shared.split())
-    cluster.until(lambda: cluster.owner().node.shared._submitter.queue, 1000)
+    cluster.until(lambda: cluster.owner().node.cluster.shared._submitter.queue, 1000)
     assert second.call("ACL", "SETUSER", "u", "on", ">C") == b"OK"
     assert cluster.valid("u") == [valid] * 3
 
@@ -583,7 +583,7 @@ def test_a_transaction_that_waits_for_another_change_applies_its_rules_once(conf
     cluster.do("ACL SETUSER u on >A")
     first, second = (cluster.admin(cluster.owner(), STANDALONE) for _ in range(2))
     first.send("ACL", "SETUSER", "u", "+get")
-    cluster.until(lambda: cluster.owner().node.shared._submitter.queue, 1000)
+    cluster.until(lambda: cluster.owner().node.cluster.shared._submitter.queue, 1000)
     replies = second.pipeline(["MULTI"], *(["ACL", "SETUSER", "u", rule] for rule in (">C", "<A")), ["EXEC"])
     assert (replies[-1], cluster.valid("u")) == ([b"OK", b"OK"], ["C"] * 3)
 
@@ -644,5 +644,5 @@ def test_an_edit_under_1_0_applies_if_only_some_members_can_date_it(configured, 
         host.disk.contents["nodes.conf.own"] = json.dumps(own).encode()
         monkeypatch.setattr(ConfigSources, "are_older_than", lambda *_, old=host is cluster.hosts[0]: old)
         cluster.restart_with(host)
-        assert host.node.shared._precedence.file.is_from_1_0
+        assert host.node.cluster.shared._precedence.file.is_from_1_0
     cluster.until(lambda: all(host.node.options.timeout == 3 for host in cluster.hosts), 5000)

@@ -85,7 +85,9 @@ def test_libraries_change_while_shards_are_added_and_removed():
     entry = cluster.hosts[0]
     for shards in ("4", "3"):
         assert entry.call("CLUSTER", "SHAPE", "SET", "SHARDS", shards) == b"OK"
-        cluster.until(lambda: any(host.node.migrations.is_migrating for host in cluster.hosts), 60_000)
+        cluster.until(
+            lambda: any(host.node.cluster.migrations.is_migrating for host in cluster.hosts), 60_000
+        )
         assert entry.call("CLUSTER", "SHARED", "FUNCTION", "LOAD", "REPLACE", library(shards)) == b"lib"
         cluster.until_stable()
         assert_everywhere(cluster, library(shards))

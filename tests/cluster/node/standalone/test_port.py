@@ -162,7 +162,7 @@ def test_a_tunnel_needs_a_fresh_proof_of_membership(cluster):
         cluster.run(10)
         return proof, not client.is_closed
 
-    key = cluster.primary.node.settings.relay_key
+    key = cluster.primary.node.core.settings.relay_key
     recorded, is_open = attempt(lambda nonce: hmac.digest(key, b"starling relay " + nonce, "sha256"))
     assert is_open
     assert not attempt(lambda _: recorded)[1]
@@ -233,7 +233,7 @@ def test_new_connections_wait_for_a_planned_failover(cluster, fault):
 
 def test_a_primary_that_admits_nobody_is_offered_one_client_at_a_time(monkeypatch):
     cluster = unsharded(standalone_wait_ms="1000")
-    port, offers = cluster.primary.node.standalone, []
+    port, offers = cluster.primary.node.cluster.standalone, []
     monkeypatch.setattr(port, "_admits", lambda: offers.append(1))
     clients = [Client(cluster, cluster.replica).send("PING") for _ in range(50)]
     offers.clear()
@@ -258,7 +258,7 @@ def test_the_request_of_a_client_that_gave_up_does_not_run_later(cluster):
 
 def test_a_tls_client_never_uses_a_plaintext_tunnel(cluster):
     connect_everywhere(cluster)
-    port = cluster.replica.node.standalone
+    port = cluster.replica.node.cluster.standalone
     cluster.replica.world.listen(cluster.replica.host, 6380, lambda: port.accept(by_tls=True))
     assert b"tls-cluster is off" in Client(cluster, cluster.replica, 6380).reply()
 

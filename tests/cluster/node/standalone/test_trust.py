@@ -25,7 +25,7 @@ def test_a_revoked_relay_brings_in_no_new_clients(how, secret):
     cluster = unsharded(4, **{"cluster_secret": secret} if secret else {})
     relay, other = cluster.hosts[-1], cluster.replica  # The relay is a spare, which can be forgotten.
     established = connect_everywhere(cluster)[cluster.hosts.index(other)]
-    old_key = other.node.settings.relay_key
+    old_key = other.node.core.settings.relay_key
     cluster.run(1000)
     for host in cluster.hosts[:-1]:
         revoke(how, host, relay)
@@ -52,7 +52,7 @@ def test_an_orderly_rotation_disturbs_no_client_and_leaves_no_tunnel_behind():
     for count, client in enumerate(clients, 1):
         assert client.call("INCR", "n") == count
         client.link.close()
-    cluster.until(lambda: len(cluster.primary.node.standalone._incoming) == 2, 3000)
+    cluster.until(lambda: len(cluster.primary.node.cluster.standalone._incoming) == 2, 3000)
 
 
 def test_clients_wait_while_the_nodes_get_their_first_secret():

@@ -250,7 +250,7 @@ def test_adding_a_node_to_a_self_managing_cluster_brings_writes_back(starling, r
 def test_check_reports_a_loading_primary(starling, kind):
     cluster = kind()
     node = cluster.primary.node
-    node.loading.begin(iter([False]), node.rdb, lambda _: None)
+    node.persistence.loading.begin(iter([False]), node.persistence.rdb, lambda _: None)
     done = starling(cluster, f"check {at(cluster.replica)}")
     (line,) = (each for each in done.out.splitlines() if each.startswith("[ERR]"))
     assert (done.code, at(cluster.primary) in line, "is loading" in line, done.err) == (1, True, True, "")

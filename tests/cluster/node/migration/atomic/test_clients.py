@@ -45,7 +45,9 @@ def test_held_requests_get_an_error_while_the_target_of_a_committed_move_is_down
     moving = Moving(cluster_require_full_coverage="no")
     client = moving.client(moving.source)
     moving.start()
-    moving.until(lambda: any(task.state == "committed" for task in moving.source.node.migrations.tasks()))
+    moving.until(
+        lambda: any(task.state == "committed" for task in moving.source.node.cluster.migrations.tasks())
+    )
     moving.target.crash()
     assert client.pipeline(["GET", KEY])[0].startswith(b"CLUSTERDOWN A slot migration")
     assert client.pipeline(["SET", OTHER_SLOT, 1]) == [b"OK"]

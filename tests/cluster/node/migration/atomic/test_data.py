@@ -219,7 +219,7 @@ def test_slots_can_move_back_at_once():
     moving.fill(2000)
     moving.start()
     moving.until(lambda: moving.target.node.core.serving[0])
-    moving.until(lambda: not any(task.is_running for task in moving.source.node.migrations.tasks()))
+    moving.until(lambda: not any(task.is_running for task in moving.source.node.cluster.migrations.tasks()))
     moving.source, moving.target = moving.target, moving.source
     moving.move()
     assert moving.target.call("DBSIZE") == moving.source_replica.call("DBSIZE") == 2000

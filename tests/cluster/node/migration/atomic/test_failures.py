@@ -200,7 +200,7 @@ def test_a_target_without_its_required_replicas_refuses_and_both_sides_know_why(
         moving.source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "10", "NODE", id_of(moving.target))
     assert moving.fail().startswith("NOREPLICAS ")
     for host in (moving.source, moving.target):
-        assert [task.error.split()[0] for task in host.node.migrations.tasks()] == ["NOREPLICAS"]
+        assert [task.error.split()[0] for task in host.node.cluster.migrations.tasks()] == ["NOREPLICAS"]
         assert logged(host, "NOREPLICAS")
 
 

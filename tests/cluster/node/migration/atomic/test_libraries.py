@@ -28,7 +28,7 @@ def test_only_a_target_without_slots_gives_up_its_libraries_for_those_of_the_sou
     for index in range(10):
         cluster.set(f"{TAG}{index}", "v" * 100)
     cluster.configure(BANDWIDTH, "1000")
-    task = source.node.migrations.start_export(1, target.node.core.me.node_id)
+    task = source.node.cluster.migrations.start_export(1, target.node.core.me.node_id)
     cluster.until(lambda: task.sent_keys, 10_000)
     for index in range(20):  # These writes keep the hand-over from starting.
         cluster.set(f"{TAG}{index}", "v" * 2000)
@@ -49,6 +49,6 @@ def test_a_target_of_an_earlier_release_is_not_asked_to_give_up_its_libraries():
     load(target, "own", "f")
     peer = source.node.core.members.get(target.node.core.me.node_id)
     peer.capabilities &= ~Capability.AUTOPILOT
-    task = source.node.migrations.start_export(1, peer.node_id)
+    task = source.node.cluster.migrations.start_export(1, peer.node_id)
     cluster.until(lambda: not task.is_running, 10_000)
     assert (task.error, libraries(target)) == ("", ["own"])

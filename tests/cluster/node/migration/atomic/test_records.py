@@ -57,11 +57,11 @@ def test_the_successor_of_the_source_finishes_the_move(phase):
 def test_a_replica_that_takes_over_without_votes_does_not_regain_trimmed_slots():
     moving = Moving(replicas=1)
     replica = moving.source_replica
-    receive, replica.node.driver.receive = replica.node.driver.receive, lambda *_: None
+    receive, replica.node.cluster.driver.receive = replica.node.cluster.driver.receive, lambda *_: None
     run_to(moving, replica, Phase.TRIMMING)
     moving.source.crash()
     assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
-    replica.node.driver.receive = receive
+    replica.node.cluster.driver.receive = receive
     assert_whole_on(moving, moving.target)
 
 

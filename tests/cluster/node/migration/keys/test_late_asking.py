@@ -78,7 +78,7 @@ def test_a_silent_source_does_not_block_the_client():
 
 def test_a_source_that_does_not_know_the_request_is_trusted():
     run = moving_again()
-    run.source.node.migrations.handle = lambda *_: ErrorReply(b"ERR syntax error")
+    run.source.node.cluster.migrations.handle = lambda *_: ErrorReply(b"ERR syntax error")
     assert run.call("SET", OTHER, "new") == b"OK"
 
 

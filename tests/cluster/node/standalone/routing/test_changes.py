@@ -207,7 +207,7 @@ def test_client_kill_user_names_a_member_of_an_earlier_release():
 def end_input(cluster, entry):
     """Ends the input of the entry node's oldest client. A simulated link cannot be half closed."""
     cluster.run(50)
-    entry.world.run(next(iter(entry.node.standalone._routed.connected)).peer_closed)
+    entry.world.run(next(iter(entry.node.cluster.standalone._routed.connected)).peer_closed)
 
 
 @pytest.mark.parametrize("obstacle", ["hang", "client pause"])
@@ -223,7 +223,7 @@ def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle)
     gone.send_all(("INCR", late), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
     end_input(cluster, entry)
     cluster.run(1200)
-    assert len(entry.node.standalone._routed.connected) == 1
+    assert len(entry.node.cluster.standalone._routed.connected) == 1
     assert client.call("SET", healthy, "new") == b"OK"
     if obstacle == "hang":
         owner.world.resume()
@@ -282,7 +282,7 @@ def test_a_client_that_leaves_during_wait_runs_nothing_more(padding):
         gone.send("PING", "x" * 50_000)
     end_input(cluster, entry)
     cluster.run(50)
-    assert not entry.node.standalone._routed.connected
+    assert not entry.node.cluster.standalone._routed.connected
     cluster.run(3500)
     assert cluster.plain().call("GET", key) == b"first"
 

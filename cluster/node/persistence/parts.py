@@ -1,0 +1,63 @@
+"""Builds the parts that load and save a node's data."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Protocol
+
+from starling.cluster.engine.engine import Engine
+from starling.cluster.node.persistence.aof import AofHost, AofWriter
+from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.child_progress import ChildTracker
+from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.persistence.loading import Loading
+from starling.cluster.node.persistence.rdb import RdbHost, RdbPersistence
+from starling.cluster.node.persistence.set_aside import DataArchiver
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.protocol.history import TOKEN_FIELD
+from starling.protocol.position import AUX_FIELD
+
+
+class PersistenceHost(AofHost, RdbHost, Protocol):
+    """The methods of ServerNode that pass the outcome of a save on to later parts."""
+
+
+class Persistence:
+    def __init__(
+        self, world: World, log: Log, server: Server, engine: Engine, folder: AofFolder, host: PersistenceHost
+    ) -> None:
+        self.loading = Loading(world, log, server)
+        children = ChildTracker(world)
+        self.aof = AofWriter(world, log, server, folder, children, host)
+        aux = partial(_rdb_aux, server, engine)
+        self.rdb = RdbPersistence(
+            world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host
+        )
+        self.aof_rewriter: AofRewriter = AofRewriter(world, log, server, self.aof, self.rdb)
+        self.data_set = DataSet(
+            world, log, server, engine, self.rdb, self.aof, self.aof_rewriter, self.loading
+        )
+        self.archiver = DataArchiver(world, log, server, engine, self.rdb, self.aof, self.aof_rewriter)
+
+
+def _rdb_aux(server: Server, engine: Engine) -> dict[bytes, bytes]:
+    """Returns the replication fields for an RDB file.
+
+    They include the database that is currently selected in the replication stream. A replica that
+    continues from this file needs that number, because the stream does not repeat the SELECT.
+    """
+    replication = server.replication
+    is_replica = replication.primary is not None
+    database = engine.applied_database if is_replica else replication.database
+    position = {AUX_FIELD: replication.position().encode()} if server.core is not None else {}
+    if replication.divergence.error or replication.backlog is None:
+        return position  # Without repl-id, a restart from this file leads to a full sync.
+    return position | {
+        b"repl-stream-db": b"%d" % database,
+        b"repl-id": replication.id.encode(),
+        b"repl-offset": b"%d" % replication.offset,
+        TOKEN_FIELD: replication.token,
+    }
