@@ -27,7 +27,14 @@ from starling.cluster.engine.expiry import install_expiry_callbacks
 from starling.cluster.engine.library_commands import record_effects
 from starling.cluster.engine.lost_slots import LostSlots
 from starling.cluster.engine.propagate import Propagation, WriteObserver
-from starling.cluster.engine.routed import CONTROL, ENTRY_CHECKS, STREAM_CHECKS, control, mark_rejection
+from starling.cluster.engine.routed import (
+    CONTROL,
+    ENTRY_CHECKS,
+    FIND_SCRIPTS,
+    STREAM_CHECKS,
+    control,
+    mark_rejection,
+)
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
@@ -285,7 +292,7 @@ class Engine:
         """
         if session.kind is _REPLICA and self._serve_ack(session, argv):
             return NO_REPLY
-        if session.origin.stream is not None and argv[0] == CONTROL:
+        if session.origin.stream is not None and argv[0] in (CONTROL, FIND_SCRIPTS):
             return control(self._server, session, session.origin.stream, argv)
         if session.has_deferred_pushes:
             self._server.tracking.send_deferred()

@@ -14,7 +14,7 @@ from typing import Final
 from starling.cluster.engine import checks
 from starling.cluster.engine.checks import PASS, Check, Request
 from starling.cluster.engine.split_reads import is_split_read, serves_all
-from starling.cluster.scripting.scripts import ScriptError
+from starling.cluster.scripting.scripts import CachedScript, ScriptError
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.session.waiters import Waiter
@@ -32,9 +32,14 @@ MULTI: Final = b"multi"
 """Unlike the command, it cannot be refused, which would run the transaction's commands one by one."""
 UNWATCH: Final = b"unwatch"
 SCRIPT: Final = b"script"
-"""Caches a script's source."""
+"""Caches a script. The arguments are those of script_fields()."""
 SLOTS: Final = b"slots"
 """Allows requests only while this node serves exactly the slots in a hexadecimal bitmap."""
+
+FIND_SCRIPTS: Final = b"(scripts)"
+"""Asks for script_fields() of the cached scripts among some SHA-1s. Unlike SCRIPT SHOW, it needs no
+permission, because the client never sees the reply. Earlier releases answer with an error.
+"""
 
 SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))
 SCRIPT_LEFT_SLOT: Final = (
@@ -60,14 +65,17 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
 
 
 def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
-    """Applies a CONTROL message."""
+    """Applies a CONTROL message, or answers FIND_SCRIPTS."""
+    if argv[0] == FIND_SCRIPTS:
+        found = () if stream.halt else filter(None, map(server.scripting.scripts.find, argv[1:]))
+        return [[script.name, *script_fields(server, script)] for script in found]
     kind = argv[1]
     if kind == RESUME:
         _resume(server, session, stream, argv[2:])
     elif kind == UNWATCH:
         server.watches.forget(session)
     elif kind == SCRIPT:
-        server.runner.when_idle(partial(cache_script, server, argv[2]))
+        server.runner.when_idle(partial(cache_script, server, *argv[2:4]))
     elif kind == SLOTS:
         stream.slots = int(argv[2], 16)
     elif kind == ASKING:
@@ -78,11 +86,16 @@ def control(server: Server, session: Session, stream: StreamState, argv: list[by
     return NO_REPLY
 
 
-def cache_script(server: Server, text: bytes) -> None:
-    """Caches a script as EVAL does. The node that runs an invalid one reports the error."""
+def script_fields(server: Server, script: CachedScript) -> list[bytes]:
+    """Returns a script's source, and the flag L if it came from SCRIPT LOAD and so must not be evicted."""
+    return [script.text, b"" if server.scripting.scripts.is_evictable(script) else b"L"]
+
+
+def cache_script(server: Server, text: bytes, flags: bytes = b"") -> None:
+    """Takes a result of script_fields(). The node that runs an invalid script reports the error."""
     scripts = server.scripting.scripts
     with suppress(ScriptError):
-        scripts.touch(scripts.load(text, evictable=True))
+        scripts.touch(scripts.load(text, evictable=b"L" not in flags))
         server.statistics.evicted_scripts += scripts.evict()
 
 

@@ -71,6 +71,9 @@ class Scripts:
         if script.name in self._evictable:
             self._evictable.move_to_end(script.name)
 
+    def is_evictable(self, script: CachedScript) -> bool:
+        return script.name in self._evictable
+
     def evict(self) -> int:
         """Drops the least recently used scripts of EVAL beyond the limit, and returns how many."""
         count = max(0, len(self._evictable) - EVAL_SCRIPTS_MAX)

@@ -56,6 +56,7 @@ def _newest(argv: list[bytes], replies: list[Pieces]) -> Pieces:
 ON_ALL_NODES: Final[dict[str, Merge]] = {
     **dict.fromkeys(("script|load", "script|flush", "script|kill", "function|kill", "slowlog|reset"), _first),
     "config|resetstat": _first,
+    "script|show": _first,
     "pubsub|channels": _union,
     "pubsub|shardchannels": _union,
     "pubsub|numsub": _sum_by_name,

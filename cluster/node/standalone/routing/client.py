@@ -303,8 +303,8 @@ class RoutedClient:
         slot = entry.slot(argv)
         if slot >= 0:
             request = Request(argv, slot, entry.may_replicate)
-            if entry.runs_scripts:
-                attach_script(self._server, request, entry, argv)
+            if entry.runs_scripts and not attach_script(self._server, request, entry, argv):
+                return False
         elif is_splittable(entry, argv):
             request = compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         else:

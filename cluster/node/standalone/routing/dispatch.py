@@ -8,12 +8,11 @@ from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.routed import session_fields
-from starling.cluster.node.standalone.routing import broadcast
+from starling.cluster.node.standalone.routing import broadcast, scripts
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.refusals import refusal
 from starling.cluster.node.standalone.routing.request import Options, Procedure, Request, compound
-from starling.cluster.node.standalone.routing.scripts import attach_script
 from starling.cluster.node.standalone.routing.splitting import run_split
 from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.node.standalone.routing.transactions import Queue, Transactions
@@ -41,7 +40,7 @@ class Dispatcher:
         self._pipeline = pipeline
         self._survey = Survey(tunnels, pipeline)
         self._waits = Waits(self._survey, pipeline)
-        self._transactions = Transactions(tunnels, session, pipeline)
+        self._transactions = Transactions(self._survey, session, pipeline)
         self._blocks = False
 
     def refusal(self, entry: CommandEntry, argv: list[bytes]) -> ErrorReply | None:
@@ -60,7 +59,8 @@ class Dispatcher:
         request.is_silent = session.skips or not session.replies_on
         request.size_bytes = session.queued_bytes
         self._pipeline.add(request)
-        self._pipeline.is_draining = argv[0] not in self._ordinary or session.slot == NO_KEYS
+        is_ordinary = argv[0] in self._ordinary and session.slot != NO_KEYS
+        self._pipeline.is_draining = not is_ordinary or request.procedure is not None
         return True
 
     def after_request(self) -> None:
@@ -85,6 +85,12 @@ class Dispatcher:
             return self._waits.run(name, argv)
         if name == "client|kill" and broadcast.is_for_user(argv):
             return broadcast.kill_user(tunnels, argv)
+        if name == "script|exists":
+            return scripts.exists(self._survey, argv)
+        return self._on_several_nodes(name, argv)
+
+    def _on_several_nodes(self, name: str, argv: list[bytes]) -> Procedure | None:
+        tunnels = self._tunnels
         if name in ON_ALL_KEYS:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
@@ -108,7 +114,8 @@ class Dispatcher:
             return compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         request = Request(argv, session.slot, entry.may_replicate)
         if entry.runs_scripts:
-            attach_script(self._tunnels.server, request, entry, argv)
+            if not scripts.attach_script(self._tunnels.server, request, entry, argv):
+                return compound(scripts.fetch_and_run(self._survey, request), argv)
         elif "blocking" in entry.flags and (index := _timeout_index(entry.name, argv)):
             self._blocks, request.options = True, Options()
             unit_ms, now_ms = 1 if entry.name.startswith("xread") else 1000, self._tunnels.world.now_ms()

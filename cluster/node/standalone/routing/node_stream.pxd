@@ -25,7 +25,7 @@ cdef class NodeStream:
     cdef public str node_id
     cdef public bint is_closed, needs_resume, takes_split_reads
     cdef public tuple confirmed
-    cdef public set scripts
+    cdef public dict scripts
     cdef bytearray out
     cdef bint _is_accepted, _has_ended
     cdef bytes _token

@@ -78,7 +78,8 @@ class NodeStream:
         self._scanner = ReplyScanner()
         self.out: bytearray | None = None
         self._references = References()
-        self.scripts: set[bytes] = set()
+        self.scripts: dict[bytes, list[bytes]] = {}
+        """What was last sent of Options.scripts."""
 
     def resume(self, fields: list[bytes]) -> None:
         self.needs_resume = False
@@ -95,12 +96,14 @@ class NodeStream:
         self._sent.append(request)
 
     def _add_options(self, request: Request, options: Options) -> None:
-        for name, text in options.scripts.items():
-            if name not in self.scripts:
+        for name, fields in options.scripts.items():
+            sent = self.scripts.get(name)
+            # The source is another object if it was flushed and cached again.
+            if sent is None or sent[0] is not fields[0] or sent != fields:
                 if len(self.scripts) >= _SCRIPTS_MAX:
                     self.scripts.clear()
-                self.scripts.add(name)
-                self.add_command([CONTROL, routed.SCRIPT, text])
+                self.scripts[name] = fields
+                self.add_command([CONTROL, routed.SCRIPT, *fields])
         if options.slots:
             self.add_command([CONTROL, routed.SLOTS, b"%x" % options.slots])
             self.needs_resume = True

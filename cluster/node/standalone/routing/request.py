@@ -33,8 +33,8 @@ class Options:
         """The bitmap of the slots that the node must serve, or 0."""
         self.queued = queued
         """For EXEC, the commands of the transaction."""
-        self.scripts: dict[bytes, bytes] = {}
-        """The sources that the node needs, by SHA-1."""
+        self.scripts: dict[bytes, list[bytes]] = {}
+        """The script_fields() of the scripts that the node needs, by SHA-1."""
         self.before_resend: Callable[[], None] | None = None
         self.gives_up: Callable[[str], bool] | None = None
         """Says whether to do without the reply of `node_id`. The request then ends with `was_refused`."""

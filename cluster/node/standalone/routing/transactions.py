@@ -19,9 +19,9 @@ from starling.cluster.node.standalone.routing.request import (
     to_array,
     to_pieces,
 )
-from starling.cluster.node.standalone.routing.scripts import attach_script
+from starling.cluster.node.standalone.routing.scripts import BY_SHA, Sources, attach_script, fetch
 from starling.cluster.node.standalone.routing.splitting import merge, split
-from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.protocol.resp.reply_scanner import split_array
 from starling.protocol.resp.types import NULL_ARRAY
@@ -39,8 +39,9 @@ _ELSEWHERE: Final = -1
 class Transactions:
     """One client's watches are all in one slot, and are kept by the stream to that slot's node."""
 
-    def __init__(self, tunnels: Tunnels, session: Session, pipeline: Pipeline) -> None:
-        self._server, self._owners = tunnels.server, tunnels.core.owners
+    def __init__(self, survey: Survey, session: Session, pipeline: Pipeline) -> None:
+        self._server, self._owners = survey.tunnels.server, survey.tunnels.core.owners
+        self._survey = survey
         self._session = session
         self._pipeline = pipeline
         self._streams: dict[NodeStream | None, bool] = {}
@@ -69,13 +70,20 @@ class Transactions:
 
     def execute(self, argv: list[bytes], queue: Queue) -> Procedure:
         self._session.forget_transaction()
+        # The watches must last while scripts are fetched.
+        sources = yield from fetch(self._survey, [each[1] for entry, each in queue if entry.name in BY_SHA])
         self._server.watches.forget(self._session)
+        reply = yield from self._execute(argv, queue, sources)
+        self.release_watches()
+        return reply
+
+    def _execute(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
         slot = reduce(merge_slots, [entry.slot(command) for entry, command in queue], self._slot)
         if slot == SEVERAL_SLOTS:
             if self._streams or not self._server.options.standalone_split_transactions:
                 return [_CROSS_SLOT]
-            return (yield from self._execute_by_slot(argv, queue))
-        request = self._request(argv, slot, queue)
+            return (yield from self._execute_by_slot(argv, queue, sources))
+        request = self._request(argv, slot, queue, sources)
         if not self._streams or self._pin_to_watches(request):
             yield [request]
             if not request.was_refused:
@@ -91,15 +99,16 @@ class Transactions:
         request.options.node_id = stream.node_id
         return request.is_asking or self._owners.id_of(self._slot) == stream.node_id
 
-    def _request(self, argv: list[bytes], slot: int, queue: Queue) -> Request:
+    def _request(self, argv: list[bytes], slot: int, queue: Queue, sources: Sources) -> Request:
         request = Request(argv, slot, any(entry.may_replicate for entry, _ in queue))
         request.options = Options(queued=[command for _, command in queue])
+        request.options.scripts.update(sources)
         for entry, command in queue:
             if entry.runs_scripts:
                 attach_script(self._server, request, entry, command)
         return request
 
-    def _execute_by_slot(self, argv: list[bytes], queue: Queue) -> Procedure:
+    def _execute_by_slot(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
         """Runs one transaction per slot. If one fails as a whole, each of its commands gets that error."""
         queues: dict[int, Queue] = {}
         parts_of = []
@@ -109,7 +118,7 @@ class Transactions:
             parts_of.append(parts)
             for slot, part in parts.items():
                 queues.setdefault(slot, []).append((entry, part))
-        requests = {slot: self._request(argv, slot, each) for slot, each in queues.items()}
+        requests = {slot: self._request(argv, slot, each, sources) for slot, each in queues.items()}
         yield [request for slot, request in requests.items() if slot != NO_KEYS]
         if NO_KEYS in requests:  # PUBLISH must not overtake the writes that it announces.
             yield [requests[NO_KEYS]]
