@@ -16,7 +16,16 @@ from starling.protocol.resp.types import OK, Reply
 
 ADMIN = "ADMIN NOSCRIPT LOADING STALE"
 EACH = "O(N) where N is the number of parameters given."
-_NAMES = {name.encode(): name for name in BY_NAME}
+_SHOWN = {
+    name.encode(): (option.attribute, option.default, option.show(option.default).encode())
+    for name, option in BY_NAME.items()
+    if option.shown
+}
+"""Each parameter's attribute, default and formatted default. Monitoring tools poll all parameters, and few of
+them differ from the default.
+"""
+_LISTED = [name for name in _SHOWN if not BY_NAME[name.decode()].hidden]
+"""The parameters that a pattern can match."""
 _MAY_FAIL = frozenset(("maxclients", "appendonly"))
 """The system may refuse these, so standalone-port tries them on this node before it shares them."""
 
@@ -41,15 +50,22 @@ def config_help(_ctx: Context) -> Reply:
 def config_get(ctx: Context, *patterns: bytes) -> Reply:
     """Returns the configuration parameters that match the patterns."""
     lowered = [pattern.lower() for pattern in patterns]
-    names = [_NAMES[encoded] for encoded in lowered if encoded in _NAMES]
-    if matchers := [matcher(pattern) for pattern in lowered if not is_plain(pattern)]:
-        names += [
-            name
-            for encoded, name in _NAMES.items()
-            if not BY_NAME[name].hidden and any(matches(encoded) for matches in matchers)
-        ]
-    found = ctx.server.options.get(names)
-    return {name.encode(): _encoded(value) for name, value in found.items()}
+    names = [name for name in lowered if name in _SHOWN]
+    names += _matching([pattern for pattern in lowered if not is_plain(pattern)])
+    values = vars(ctx.server.options)
+    found: dict[bytes, Reply] = {}
+    for name in names:
+        attribute, default, text = _SHOWN[name]
+        value = values[attribute]
+        found[name] = text if value is default else _encoded(BY_NAME[name.decode()].show(value))
+    return found
+
+
+def _matching(patterns: list[bytes]) -> list[bytes]:
+    if b"*" in patterns:
+        return _LISTED
+    matched = {name for pattern in patterns for name in filter(matcher(pattern), _LISTED)}
+    return [name for name in _LISTED if name in matched] if matched else []
 
 
 @command(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.cluster.spec.options import BY_NAME
 from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.engine_harness import EngineHarness
 
@@ -17,6 +18,20 @@ def test_config_get_returns_values_in_canonical_form(harness: EngineHarness) -> 
     assert harness.call("CONFIG", "SET", "maxmemory", "1kb", "appendfsync", "ALWAYS") == OK
     found = harness.call("CONFIG", "GET", "maxmemory", "appendfsync")
     assert found == {b"maxmemory": b"1024", b"appendfsync": b"always"}
+
+
+@pytest.mark.parametrize("patterns", [("*",), ("?*",), ("[m-z]*", "[a-m]*")])
+def test_config_get_lists_the_current_value_of_every_parameter(
+    harness: EngineHarness, patterns: tuple[str, ...]
+) -> None:
+    options = harness.server.options
+    names = [name for name, option in BY_NAME.items() if not option.hidden]
+    for size in (1, 2, 0):
+        limit = f"normal {size}gb 0 0"
+        assert harness.call("CONFIG", "SET", "timeout", str(size), "client-output-buffer-limit", limit) == OK
+        options.replicaof = ("primary", size) if size else None  # A role change assigns it directly.
+        expected = [(name.encode(), text.encode()) for name, text in options.get(names).items()]
+        assert list(harness.call("CONFIG", "GET", *patterns).items()) == expected
 
 
 def test_hidden_parameters_match_only_their_exact_name(harness: EngineHarness) -> None:
