@@ -1,16 +1,21 @@
 cimport cython
 
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.info_text cimport InfoText
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
 
+cdef object _NORMAL, _REPLICA, _PUBSUB
 
-@cython.locals(
-    now_ms=cython.longlong, age_s=cython.longlong, idle_s=cython.longlong, argv_bytes=Py_ssize_t,
-    unserved=Py_ssize_t, unsent=Py_ssize_t, descriptor=Py_ssize_t, writes=Py_ssize_t, queued=Py_ssize_t,
-    redirect=cython.longlong,
-)
+cpdef bint is_duplicate(Session session) except -1
 cpdef bytes describe(Context ctx, Session session)
+@cython.locals(out=InfoText, now_ms=cython.longlong)
+cpdef bytes describe_all(Context ctx, list sessions)
+@cython.locals(
+    name=bytes, lib_name=bytes, lib_version=bytes, created_ms=cython.longlong, age_s=cython.longlong,
+    idle_s=cython.longlong, unsent=Py_ssize_t, writes=Py_ssize_t, is_served=cython.bint,
+)
+cdef _write_line(Context ctx, InfoText out, Session session, long long now_ms)
 @cython.locals(letters=str)
 cpdef str flag_letters(Session session)
 @cython.locals(address=str)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.server.context import Context
+from starling.cluster.server.info_text import InfoText
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SCRIPT_ADDRESS, Kind, Session
 
@@ -24,7 +25,7 @@ class ClientCounts:
             if session.origin is not origin:
                 origin = session.origin
                 is_sentinel, is_relayed = origin.is_sentinel, origin.is_relayed
-                if origin.stream is not None and origin.stream.is_loopback:
+                if is_duplicate(session):
                     continue
             self.connected += session.kind is not _REPLICA and not is_sentinel
             self.relayed += is_relayed
@@ -33,43 +34,77 @@ class ClientCounts:
             self.watching += any_watches and len(session.watched) > 0
 
 
+def is_duplicate(session: Session) -> bool:
+    """Returns whether this is the second session of a routed client, for the keys of its entry node."""
+    stream = session.origin.stream
+    return stream is not None and stream.is_loopback
+
+
 def describe(ctx: Context, session: Session) -> bytes:
     """Returns the client's line in CLIENT LIST, including the newline."""
-    now_ms = ctx.clock.monotonic_ms()
-    age_s = max(0, now_ms - session.created_ms) // 1000
-    idle_s = max(0, now_ms - session.last_interaction_ms) // 1000
-    queued = -1 if session.queue is None else len(session.queue)
-    redirect = -1 if session.tracking is None else session.tracking.redirect
+    return describe_all(ctx, [session])
+
+
+def describe_all(ctx: Context, sessions: list[Session]) -> bytes:
+    out, now_ms = InfoText(), ctx.clock.monotonic_ms()
+    for session in sessions:
+        _write_line(ctx, out, session, now_ms)
+    return out.encoded()
+
+
+def _write_line(ctx: Context, out: InfoText, session: Session, now_ms: int) -> None:
+    name, lib_name, lib_version = session.name, session.lib_name, session.lib_version
+    created_ms = session.created_ms
     unserved, unsent = session.buffers()
     descriptor, writes, is_reading = ctx.server.host.socket_state(session)[:3]
     is_served = session is ctx.session or session.waiting is not None
     argv_bytes = sum(map(len, session.context.argv)) if is_served else 0
-    return (
-        f"id={session.id} addr={session.address} laddr={session.local_address} fd={descriptor} "
-        f"name={session.name.decode()} age={age_s} idle={idle_s} flags={flag_letters(session)} "
-        f"db={session.database} sub={len(session.channels)} psub={len(session.patterns)} "
-        f"ssub={len(session.shard_channels)} multi={queued} watch={len(session.watched)} qbuf={unserved} "
-        f"qbuf-free=0 argv-mem={argv_bytes} multi-mem={session.queued_bytes} rbs=0 rbp=0 obl=0 "
-        f"oll={max(writes, min(unsent, 1))} omem={unsent} tot-mem={session.memory_bytes()} "
-        f"events={'r' if is_reading else ''}{'w' if writes else ''} cmd={session.last_command} "
-        f"user={session.user} redir={redirect} resp={session.protocol} "
-        f"lib-name={session.lib_name.decode()} lib-ver={session.lib_version.decode()}\n"
-    ).encode("utf-8", "surrogateescape")
+    age_s = max(0, now_ms - created_ms) // 1000
+    idle_s = max(0, now_ms - session.last_interaction_ms) // 1000
+    queued = -1 if session.queue is None else len(session.queue)
+    redirect = -1 if session.tracking is None else session.tracking.redirect
+    values = (
+        session.id, session.address, session.local_address, descriptor,
+        name.decode(), age_s, idle_s, flag_letters(session), session.database,
+        len(session.channels), len(session.patterns), len(session.shard_channels),
+        queued, len(session.watched), unserved, argv_bytes, session.queued_bytes,
+        max(writes, min(unsent, 1)), unsent, session.memory_bytes(),
+        "r" if is_reading else "", "w" if writes else "", session.last_command, session.user,
+        redirect, session.protocol, lib_name.decode(), lib_version.decode(),
+    )  # fmt: skip
+    out.fill(
+        "id=%s addr=%s laddr=%s fd=%s "
+        "name=%s age=%s idle=%s flags=%s db=%s "
+        "sub=%s psub=%s ssub=%s "
+        "multi=%s watch=%s qbuf=%s qbuf-free=0 argv-mem=%s multi-mem=%s "
+        "rbs=0 rbp=0 obl=0 oll=%s omem=%s tot-mem=%s "
+        "events=%s%s cmd=%s user=%s "
+        "redir=%s resp=%s lib-name=%s lib-ver=%s\n",
+        values,
+    )
 
 
 def flag_letters(session: Session) -> str:
     """Returns the `flags` field of the client's line in CLIENT LIST."""
     letters = "O" if session.monitors else "" if session.kind is _NORMAL else KIND_LETTERS[session.kind]
-    letters += "x" if session.queue is not None else ""
-    letters += "b" if session.waiting is not None else ""
+    if session.queue is not None:
+        letters += "x"
+    if session.waiting is not None:
+        letters += "b"
     if session.tracking is not None:
         letters += "t" + "R" * session.tracking.is_broken + "B" * session.tracking.broadcasts
-    letters += "d" if session.watch_broken else ""
-    letters += "c" if session.close_after_reply else ""
-    letters += "U" if _is_unix(session) else ""
-    letters += "r" if session.readonly else ""
-    letters += "e" if session.no_evict else ""
-    letters += "T" if session.no_touch else ""
+    if session.watch_broken:
+        letters += "d"
+    if session.close_after_reply:
+        letters += "c"
+    if _is_unix(session):
+        letters += "U"
+    if session.readonly:
+        letters += "r"
+    if session.no_evict:
+        letters += "e"
+    if session.no_touch:
+        letters += "T"
     return letters or "N"
 
 

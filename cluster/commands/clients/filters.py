@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import filterfalse
 from typing import Final
 
 from starling.cluster.commands.arguments import integer, integer_between
-from starling.cluster.server.client_info import flag_letters
+from starling.cluster.server.client_info import flag_letters, is_duplicate
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import SYNTAX, CommandError, c_string
@@ -58,7 +59,9 @@ class ClientFilter:
     def select(self, ctx: Context) -> list[Session]:
         """Returns the matching clients, in the order of `ids` if there are any."""
         sessions = ctx.server.sessions
-        found: Iterable[Session] = filter(None, map(sessions.get, self.ids or sessions))
+        found: Iterable[Session] = sessions.values()
+        if self.ids:
+            found = filter(None, map(sessions.get, self.ids))
         if ctx.session.origin.is_sentinel:
             found = (session for session in found if session.origin.is_sentinel)
         elif ctx.session.origin.stream is not None:
@@ -67,15 +70,11 @@ class ClientFilter:
         for predicate in self.predicates.values():
             found = filter(predicate, found)
         skipped = ctx.session if self.skips_me else None
-        return [session for session in found if session is not skipped and not _is_duplicate(session)]
+        return [session for session in filterfalse(is_duplicate, found) if session is not skipped]
 
 
 def _is_same(one: Session, other: Session) -> bool:
     return (one.address, one.local_address) == (other.address, other.local_address)
-
-
-def _is_duplicate(session: Session) -> bool:
-    return session.origin.stream is not None and session.origin.stream.is_loopback
 
 
 def parse_filter(ctx: Context, args: Sequence[bytes], *, kills: bool) -> ClientFilter:

@@ -6,7 +6,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.blocking import timeout_ms
 from starling.cluster.commands.clients.filters import parse_filter
 from starling.cluster.commands.helptext import help_of
-from starling.cluster.server.client_info import describe
+from starling.cluster.server.client_info import describe, describe_all
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -180,7 +180,7 @@ def client_info(ctx: Context) -> Reply:
 def client_list(ctx: Context, *args: bytes) -> Reply:
     """Lists the client connections, one per line."""
     sessions = parse_filter(ctx, args, kills=False).select(ctx)
-    return Verbatim(b"".join([describe(ctx, session) for session in sessions]))
+    return Verbatim(describe_all(ctx, sessions))
 
 
 @command(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from starling.cluster.commands.clients.connection import greet
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.sentinel.table import sentinel_command
-from starling.cluster.commands.server.info_text import InfoText
 from starling.cluster.server.context import Context
+from starling.cluster.server.info_text import InfoText
 from starling.cluster.spec.command import SENTINEL_COMMANDS
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION

@@ -1,9 +1,9 @@
 cimport cython
 
-from starling.cluster.commands.server.info_text cimport InfoText, fixed
 from starling.cluster.server.client_info cimport ClientCounts
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.event_loop cimport LoopStatistics
+from starling.cluster.server.info_text cimport InfoText, fixed
 from starling.cluster.server.overhead cimport Overhead
 from starling.cluster.spec.command cimport CommandStats
 from starling.cluster.store.keyspace cimport Keyspace

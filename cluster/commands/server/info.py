@@ -10,10 +10,10 @@ import sys
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 
-from starling.cluster.commands.server.info_text import InfoText, fixed
 from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Usage
+from starling.cluster.server.info_text import InfoText, fixed
 from starling.cluster.server.latency import percentiles_usec
 from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command

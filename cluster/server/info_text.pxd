@@ -9,8 +9,8 @@ cdef class InfoText:
     cpdef void section(self, str title)
     cpdef int add(self, str name, object value) except -1
     cpdef int extend(self, dict fields) except -1
+    cpdef int fill(self, str template, tuple values) except -1
     cpdef bytes encoded(self)
-    cdef int _write(self, object value, const char* suffix, Py_ssize_t suffix_size) except -1
 
 
 cpdef str fixed(double value, int decimals)

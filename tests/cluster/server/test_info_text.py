@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from starling.cluster.commands.server.info_text import InfoText, fixed
+from starling.cluster.server.info_text import InfoText, fixed
 from tests.support.pure_python import pure_python
 
-PURE = pure_python("starling.cluster.commands.server.info_text").InfoText
+PURE = pure_python("starling.cluster.server.info_text").InfoText
 
 
 @pytest.mark.parametrize(
@@ -34,6 +34,16 @@ def test_a_value_is_written_as_str_does(value: object, text: bytes) -> None:
         out.extend({"\udcfe": 2})
         out.section("Two")
         assert out.encoded() == b"# One\r\na%:" + text + b"\r\n\xfe:2\r\n\r\n# Two\r\n"
+
+
+@pytest.mark.parametrize("number", [0, 9, 10, -1, 2**63 - 1, -(2**63)])
+def test_a_template_is_filled_in(number: int) -> None:
+    for out in (InfoText(), PURE()):
+        for _ in range(2000):
+            out.fill("id=%s user=%s%s\n", (number, "%s", "caf\xe9\udcff"))
+        assert out.encoded() == b"id=%d user=%%scaf\xc3\xa9\xff\n" % number * 2000
+        with pytest.raises(TypeError):
+            out.fill("id=%s", (1, 2))
 
 
 def test_no_sections_give_no_text() -> None:
