@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from dataclasses import dataclass, field
-from operator import attrgetter
 from typing import NamedTuple
 
 from starling.cluster.server.event_loop import LoopStatistics
@@ -12,7 +11,6 @@ from starling.cluster.spec.command import CommandStats
 from starling.protocol.values import value
 
 CODE_BYTES_MAX = 30
-_CALLS = attrgetter("calls")
 _ONE_LINE = bytes.maketrans(b"\r\n", b"  ")
 ERROR_CODES_MAX = 128
 """The maximum number of distinct error codes in INFO errorstats. A limit is needed because scripts can return
@@ -92,7 +90,7 @@ class Statistics:
     @property
     def calls(self) -> int:
         """The total number of commands executed."""
-        return sum(map(_CALLS, self.commands.values()))
+        return _total_calls(self.commands)
 
     def count_error(self, reply: bytes) -> None:
         """Counts an error reply under its code (the first word), or under ERR if it has no code."""
@@ -177,6 +175,13 @@ class Statistics:
         self.expired_fields = self.expiry_time_caps = self.expiry_ns = 0
         self.expired_stale_share = 0.0
         self.memory_exceeded_ms = self.memory_exceeded_since_ms = 0
+
+
+def _total_calls(commands: dict[str, CommandStats]) -> int:
+    total = 0
+    for stats in commands.values():
+        total += stats.calls
+    return total
 
 
 def _truncated(arg: bytes, bytes_max: int) -> bytes:

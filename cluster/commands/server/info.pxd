@@ -4,6 +4,7 @@ from starling.cluster.server.client_info cimport ClientCounts
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.info_text cimport InfoText, fixed
+from starling.cluster.server.latency cimport percentiles_usec
 from starling.cluster.server.overhead cimport Overhead
 from starling.cluster.spec.command cimport CommandStats
 from starling.cluster.store.keyspace cimport Keyspace
@@ -38,7 +39,7 @@ cdef _replication(Context ctx, InfoText out)
 cdef _cpu(Context _ctx, InfoText out, object usage)
 @cython.locals(stats=CommandStats, usec=double)
 cdef _commandstats(Context ctx, InfoText out)
-@cython.locals(found=list)
+@cython.locals(stats=CommandStats, found=list, labels=list)
 cdef _latencystats(Context ctx, InfoText out)
 cdef _errorstats(Context ctx, InfoText out)
 cdef _cluster(Context ctx, InfoText out)

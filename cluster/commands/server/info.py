@@ -366,7 +366,7 @@ def _latencystats(ctx: Context, out: InfoText) -> None:
         return
     labels = [f"p{percent:g}=" for percent in percents]
     for name, stats in ctx.server.statistics.commands.items():
-        if durations := stats.durations:
+        if stats.calls and (durations := stats.durations):
             found = percentiles_usec(durations, percents)
             texts = [labels[index] + fixed(usec, 3) for index, usec in enumerate(found)]
             out.add(f"latency_percentiles_usec_{name}", ",".join(texts))

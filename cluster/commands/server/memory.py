@@ -58,6 +58,10 @@ def _samples(args: tuple[bytes, ...]) -> int:
 @command("MEMORY STATS", group="server", since="4.0.0", tips=ALL_SHARDS_TIPS)
 def memory_stats(ctx: Context) -> Reply:
     """Returns a breakdown of memory usage."""
+    return _stats(ctx)
+
+
+def _stats(ctx: Context) -> Reply:
     server = ctx.server
     accounting, usage = server.memory, server.host.usage()
     used = accounting.reported_bytes()
