@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import socket
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -17,6 +18,7 @@ from starling.tools.sim.recording import PLAIN
 _PORT = 6379
 DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
 _REPLY_S = 4.0
+_HALF_CLOSED_SHARE = 0.15
 _OUTAGE_ERROR = re.compile(
     r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|ERR .* lost) "
     r"|ERR Script attempted .* while the cluster is down "
@@ -31,17 +33,29 @@ class _Command(NamedTuple):
     requests: list[list[Arg]]
 
 
+class _Connection(Client):
+    is_last_pipeline = False
+    """Whether to half-close before reading the replies, as `nc -N` does. All of them must still arrive."""
+
+    def _reply(self, connection: socket.socket) -> Any:
+        if self.is_last_pipeline:
+            connection.shutdown(socket.SHUT_WR)
+        return super()._reply(connection)
+
+
 class PlainClient(HistoryClient):
     """Never resends a request. A redirect fails the run, as does any error that no outage explains."""
 
     def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
         rng, connection = self._random, None
         while not self._state.is_over:
-            connection = connection or Client((self._any_address()[0], _PORT), timeout_s=_REPLY_S)
+            connection = connection or _Connection((self._any_address()[0], _PORT), timeout_s=_REPLY_S)
             # With few slots, a pipeline often has several requests for one key.
             slots = rng.sample(self._state.slots, rng.choice((1, 2, 3)))
             commands = [self._draw_command(slots) for _ in range(rng.choice((1, 4, 12)))]
-            if not self._exchange(connection, commands):
+            connection.is_last_pipeline = rng.random() < _HALF_CLOSED_SHARE
+            if not self._exchange(connection, commands) or connection.is_last_pipeline:
+                connection.close()
                 connection = None
             process.sleep(rng.choice((0.001, rng.uniform(0.001, pause_s_max))))
 

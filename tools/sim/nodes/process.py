@@ -157,6 +157,12 @@ class SimSocket:
         assert self._link is not None
         self._link.write(data)
 
+    def shutdown(self, how: int) -> None:
+        """Supports only the half-close."""
+        assert how == socket.SHUT_WR
+        assert isinstance(self._link, SimLink)
+        self._link.end()
+
     def recv(self, _size: int) -> bytes:
         if not self._process.wait(lambda: bool(self._data) or self._is_closed, self._timeout_s):
             raise TimeoutError

@@ -5,6 +5,7 @@ import pytest
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import select
 from starling.tools.sim.linearizability import INCREMENT, PipelinedOperation, is_linearizable
+from starling.tools.sim.nodes.world import _GuardedEndpoint
 
 
 @pytest.mark.parametrize(
@@ -26,3 +27,11 @@ def test_pipelines_are_linearizable_while_slots_move(faults):
     assert outcome.reason == ""
     assert outcome.steps["MOVE"]
     assert outcome.operations > 500  # The cluster clients send far fewer.
+
+
+@pytest.mark.slow
+def test_a_node_that_drops_a_half_closed_client_is_found(monkeypatch):
+    monkeypatch.delattr(_GuardedEndpoint, "peer_closed")
+    outcome = try_autopilot(2, select(("scale",)), duration_ms=500, one_address=True)
+    assert "error for a plain client" in outcome.reason
+    assert "the connection was closed" in outcome.reason
