@@ -120,6 +120,20 @@ def is_plain(pattern: bytes) -> bool:
     return _SPECIAL.isdisjoint(pattern)
 
 
+def can_match_prefix(pattern: bytes, prefix: bytes) -> bool:
+    """Returns whether the pattern allows a text to begin with `prefix`."""
+    at = 0
+    for index in range(len(prefix)):
+        single = _SINGLE.match(pattern, at)
+        token = pattern[at : at + 1] if single is None else single[0]
+        if token == b"*":
+            return True
+        if not Glob(token).matches(prefix[index : index + 1]):
+            return False
+        at += len(token)
+    return True
+
+
 def _prefix_of(pattern: bytes) -> bytes | None:
     """Returns the prefix of a `prefix*` pattern, or None. This common form needs no regular expression."""
     prefix = pattern[:-1]

@@ -130,6 +130,7 @@ class Core:
         self.messages_received: dict[str, int] = {}
         self.unsent_publications = components.publishing.unsent
         """The queue to which PUBLISH and SPUBLISH append (channel, message, is sharded)."""
+        self.publication_losses = components.publishing.losses
         self.publication_bytes = components.publishing.size_bytes
         self.published_after = "", 0
         """In an unsharded cluster, the replication ID and offset of the writes before those messages."""

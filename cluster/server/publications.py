@@ -35,6 +35,7 @@ class Publications:
         self.held: deque[tuple[Deliver, int]] = deque()
         """The messages that wait for replication, with their times of arrival."""
         self.held_bytes = 0
+        self._missed_ms = -1
 
     # Sending
 
@@ -81,6 +82,7 @@ class Publications:
 
     def receive(self, delivery: Deliver, now_ms: int) -> None:
         """Takes a message from another node."""
+        self.check_losses()
         # A message with an earlier ID may be in the stream already, from the previous primary.
         if (
             self._options.cluster_unsharded
@@ -94,6 +96,19 @@ class Publications:
         self.held.append((delivery, now_ms))
         self.held_bytes += _size_bytes(delivery)
         self.release(now_ms)
+
+    def check_losses(self) -> None:
+        """Disconnects the subscribers of one address that have missed a message, before they get a later one.
+        On one server, only a disconnect loses messages, so that is what makes applications catch up.
+        """
+        if self._core is not None and self._core.publication_losses.missed_ms > self._missed_ms:
+            self._missed_ms = self._core.publication_losses.missed_ms
+            self.disconnect_routed(self._missed_ms)
+
+    def disconnect_routed(self, connected_by_ms: int) -> None:
+        for session in self._pubsub.subscribers():
+            if session.origin.router is not None and session.created_ms <= connected_by_ms:
+                session.close()
 
     def release(self, now_ms: int) -> None:
         """Delivers the held messages that are due, in order, and those that exceed the memory limit."""

@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 from starling.cluster.session.pubsub import PubSub
+from starling.protocol.glob import can_match_prefix, matcher
 
 _NAMES: Final = {
     "g": "del expire persist rename_from rename_to move_from move_to copy_to restore",
@@ -41,7 +42,27 @@ class KeyspaceEvents:
 
     def configure(self, classes: str) -> None:
         """Applies the value of `notify-keyspace-events`. Nothing is published unless it contains K or E."""
-        self.wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
+        wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
+        if wanted == self.wanted:
+            return
+        self.wanted = wanted
+        # A client of one address would get this node's events only. It is told so when it subscribes again.
+        for session in self._pubsub.subscribers():
+            if session.origin.router is not None and any(map(self.can_match, session.patterns)):
+                session.close()
+
+    def can_match(self, pattern: bytes) -> bool:
+        """Whether a subscriber of this pattern could get an enabled notification of database 0."""
+        if not (self.wanted and can_match_prefix(pattern, b"__key")):
+            return False
+        for event, letter in CLASSES.items():
+            if letter in self.wanted:
+                keyspace_prefix, keyevent_channel = _channels(0, event)
+                if "K" in self.wanted and can_match_prefix(pattern, keyspace_prefix):
+                    return True
+                if "E" in self.wanted and matcher(pattern)(keyevent_channel):
+                    return True
+        return False
 
     def notify(self, database: int, event: bytes, key: bytes) -> None:
         """Publishes those keyspace and keyevent notifications for `event` that are enabled."""

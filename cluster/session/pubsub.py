@@ -63,6 +63,11 @@ class PubSub:
         """Whether publish() could reach anyone."""
         return bool(self._channels) or bool(self._patterns)
 
+    def subscribers(self) -> list[Session]:
+        """Returns the clients that publish() could reach."""
+        groups = [*self._channels.values(), *[sessions for _, sessions in self._patterns.values()]]
+        return list({session: None for sessions in groups for session in sessions})
+
     def listeners(self, channel: bytes) -> int:
         """Returns the number of the channel's subscribers, not counting pattern subscribers."""
         return len(self._channels.get(channel, ()))

@@ -78,6 +78,9 @@ class Capability(IntFlag):
     ID_CHECK = 1 << 17
     """The node checks that no other process has its node id, and answers the checks of others."""
 
+    PUBLISH_LOSSES = 1 << 18
+    """The node reports the published messages that it drops, and accepts and passes on such reports."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

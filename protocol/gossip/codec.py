@@ -87,6 +87,8 @@ from starling.protocol.gossip.messages import (
     Publication,
     PublishAck,
     Published,
+    PublishLoss,
+    PublishLossAck,
     RestartedWithoutData,
     RestartedWithoutDataAck,
     Rumor,
@@ -367,6 +369,8 @@ _LAYOUTS: dict[int, Layout] = {
     19: Layout(Published, _BATCH, added=_BATCH_ADDED),
     45: Layout(ShardBatch, _BATCH, added=_BATCH_ADDED),
     20: Layout(PublishAck, {"first": U64, "last": U64}),
+    123: Layout(PublishLoss, {"node_id": NODE_ID, "number": U64, "age_ms": U64}),
+    124: Layout(PublishLossAck, {"node_id": NODE_ID, "number": U64}),
     21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
     22: Layout(
         View,

@@ -916,6 +916,27 @@ class PublishAck(Message):
 
 
 @value
+class PublishLoss(Message):
+    """Reports that published messages for `node_id` were dropped, the last of them `age_ms` ago. Any other
+    receiver passes that on to this node. It is repeated until an ack echoes `number`.
+    """
+
+    kind: ClassVar[str] = "publish-loss"
+    node_id: str
+    number: int
+    age_ms: int
+
+
+@value
+class PublishLossAck(Message):
+    """Acknowledges a PublishLoss."""
+
+    kind: ClassVar[str] = "publish-loss-ack"
+    node_id: str
+    number: int
+
+
+@value
 class ShardPublished(Message):
     """One SPUBLISH message from a client of the sender, for the receiver to deliver to its subscribers."""
 

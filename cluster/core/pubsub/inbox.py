@@ -13,6 +13,7 @@ from typing import NamedTuple
 from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.effects import Deliver
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.pubsub.losses import Losses
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
@@ -56,6 +57,7 @@ class _Stream:
     sharded: bool
     next: int = 1
     has_begun: bool = False
+    delivered_ms: int = 0
     held: dict[int, _Item] = field(default_factory=dict)
     held_bytes: int = 0
     fragments: list[Publication] = field(default_factory=list)
@@ -68,6 +70,7 @@ class Inbox:
     _env: parts.Environment
     _outbox: parts.Outbox
     _stats: GossipStats
+    _losses: Losses
 
     def __post_init__(self) -> None:
         self._streams: dict[tuple[str, bool], _Stream] = {}
@@ -80,11 +83,13 @@ class Inbox:
         stream = self._streams.get(key)
         if stream is None or stream.life < message.life:
             stream = self._streams[key] = _Stream(message.life, sharded=key[1])
-            self._waiting.pop(key, None)
+            self._abandon(key)
         elif stream.life > message.life:
             return
         before = stream.next
-        self._skip_to(stream, min(message.floor, message.first))
+        # The sender's report says when the loss ended, and so spares those who have subscribed since.
+        is_reported = message.floor > before and source.supports(Capability.PUBLISH_LOSSES)
+        self._skip_to(stream, min(message.floor, message.first), is_reported=is_reported)
         for number, publication in enumerate(message.publications, message.first):
             item = _Item(publication, message.part, message.parts, (message.replication_id, message.offset))
             if number < stream.next or number in stream.held:
@@ -125,13 +130,23 @@ class Inbox:
                 else:
                     # The rest of a large message has not come.
                     self._stats.publish_gaps += 1
+                    self._note_missed(stream, now_ms)
                     stream.fragments.clear()
                 self._update_wait(key, stream, has_advanced=True)
 
     def forget(self, node_id: str) -> None:
         for sharded in (False, True):
             self._streams.pop((node_id, sharded), None)
-            self._waiting.pop((node_id, sharded), None)
+            self._abandon((node_id, sharded))
+
+    def _abandon(self, key: tuple[str, bool]) -> None:
+        if (stream := self._waiting.pop(key, None)) is not None:
+            self._note_missed(stream, self._env.now_ms)
+
+    def _note_missed(self, stream: _Stream, when_ms: int) -> None:
+        """What precedes a node's first message was probably published before this node started."""
+        if stream.has_begun and not stream.sharded:
+            self._losses.note_missed(when_ms)
 
     def _update_wait(self, key: tuple[str, bool], stream: _Stream, *, has_advanced: bool) -> None:
         if not stream.held and not stream.fragments:
@@ -140,10 +155,11 @@ class Inbox:
             stream.wait_ends_ms = self._env.now_ms + stream.wait_ms
             self._waiting[key] = stream
 
-    def _skip_to(self, stream: _Stream, number: int) -> None:
+    def _skip_to(self, stream: _Stream, number: int, *, is_reported: bool = False) -> None:
         """Gives up on the missing messages below `number`, and delivers those that waited behind them."""
         while stream.next < number:
             self._stats.publish_gaps += stream.has_begun
+            self._note_missed(stream, stream.delivered_ms if is_reported else self._env.now_ms)
             stream.fragments.clear()
             stream.next = min(number, min(stream.held, default=number))
             self._deliver_held(stream)
@@ -155,7 +171,7 @@ class Inbox:
 
     def _deliver(self, stream: _Stream, item: _Item) -> None:
         stream.next += 1
-        stream.has_begun = True
+        stream.has_begun, stream.delivered_ms = True, self._env.now_ms
         publication = item.publication
         if item.parts:
             if item.part != len(stream.fragments):

@@ -9,7 +9,7 @@ Every hop keeps a frame until it is acknowledged (outbox.py), and the receiver r
 publisher's order (inbox.py). After two timeouts the range of a silent forwarder goes to the next ones,
 so that a paused or dead node delays only its own subscribers.
 
-Messages for a member are dropped, and counted, when:
+Messages for a member are dropped, counted and reported (losses.py) when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
 - its backlog exceeds cluster-link-sendbuf-limit;
 - it runs release 0.2 and the message needs more than one frame.
@@ -29,6 +29,7 @@ from starling.cluster.core.gossip.delegation import Arc, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.inbox import Inbox
+from starling.cluster.core.pubsub.losses import Losses
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox, QueuedBytes
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import messages as bus
@@ -87,7 +88,8 @@ class Publishing:
         self._me, self._settings = self._members.me, self._env.settings
         # Separate from the probes' estimate, because these acknowledgements are delayed on purpose.
         self._round_trip = RoundTrip()
-        self._inbox = Inbox(self._env, self._outbox, self._stats)
+        self.losses = Losses(self._env, self._outbox, self._members)
+        self._inbox = Inbox(self._env, self._outbox, self._stats, self.losses)
         self._life = 0
         self._next = {False: 1, True: 1}
         """The next sequence number for PUBLISH (key False) and SPUBLISH (key True)."""
@@ -298,6 +300,7 @@ class Publishing:
             receiver.last_dropped = identity
             self._stats.publish_dropped += len(message.publications)
         if type(message) is bus.Published:
+            self.losses.note_dropped(node_id)
             end = message.life, message.first + len(message.publications)
             receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
 
@@ -325,6 +328,7 @@ class Publishing:
         if self._members.get(message.origin) is not None and message.life <= bus.COUNTER_MAX:
             self._inbox.take(source, message)
         else:
+            self.losses.note_missed(self._env.now_ms)
             self._stats.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
@@ -353,13 +357,15 @@ class Publishing:
     # Timers
 
     def deadline_ms(self) -> int | None:
-        inbox_ms = self._inbox.deadline_ms()
+        due_ms, report_ms = self._inbox.deadline_ms(), self.losses.due_ms
+        if report_ms is not None and (due_ms is None or report_ms < due_ms):
+            due_ms = report_ms
         if not self._acks_due and not self._waiting:
-            return inbox_ms
+            return due_ms
         timeout_ms = self._timeout_ms()
         deadlines = [outbox.deadline_ms(timeout_ms) for outbox in self._waiting.values()]
         deadlines += self._acks_due.values()
-        return min(deadlines if inbox_ms is None else [inbox_ms, *deadlines])
+        return min(deadlines if due_ms is None else [due_ms, *deadlines])
 
     def _timeout_ms(self) -> int:
         return max(WAIT_MIN_MS, ROUND_TRIPS * self._round_trip.timeout_ms(1))
@@ -372,6 +378,7 @@ class Publishing:
             if outbox.in_flight and outbox.deadline_ms(self._timeout_ms()) <= now_ms:
                 self._time_out(self._members.peers[node_id], outbox)
         self._inbox.tick()
+        self.losses.tick()
 
     def forget(self, node_id: str) -> None:
         if node_id in self._waiting:

@@ -187,6 +187,8 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.PausedOffset, ids, versions, u64),
     st.builds(bus.Published, ids, versions, ids, versions, u64, publications, u64, ids),
     st.builds(bus.ShardBatch, ids, versions, ids, versions, u64, publications, u64, ids, u64, u32, u32),
+    st.builds(bus.PublishLoss, ids, versions, ids, u64, u64),
+    st.builds(bus.PublishLossAck, ids, versions, ids, u64),
     st.builds(bus.PublishAck, ids, versions, u64, u64),
     st.builds(bus.ShardPublished, ids, versions, st.binary(max_size=40), st.binary(max_size=2000)),
 )

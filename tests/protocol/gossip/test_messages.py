@@ -89,6 +89,8 @@ KIND_NAMES = {
     120: "id-check",
     121: "id-status",
     122: "id-in-use",
+    123: "publish-loss",
+    124: "publish-loss-ack",
 }
 
 

@@ -16,9 +16,9 @@ from starling.cluster.node.standalone.routing.handshake import OwnerEnd, accepte
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import Address
 from starling.cluster.node.world import Endpoint
-from starling.cluster.session.session import Kind
 from starling.cluster.spec.client_origin import ClientOrigin, StreamState
 
+_TICK_MS: Final = 1000
 _CATCHING_UP: Final = b"LOADING A node is catching up with the cluster's passwords"
 _NO_PASSWORD: Final = (
     b"NOPERM This node knows no password of the key's node. Give all nodes the same, as CONFIG SET and "
@@ -34,6 +34,7 @@ class RoutingPort(StandalonePort):
         self._routed = RoutedClients(clients, self._tunnels)
         clients.server.buffers.routed_bytes = self._routed.memory_bytes
         super().__init__(clients, core)
+        self._checked_ms = self.world.now_ms()
 
     def reset_statistics(self) -> None:
         super().reset_statistics()
@@ -65,13 +66,21 @@ class RoutingPort(StandalonePort):
         super().tick()
         self._tunnels.ping()
         self._check_entry_nodes()
-        is_isolated = not self._core.voters.can_reach_majority()
+        self._check_subscribers()
         for client in list(self._routed.connected):
             client.tick()
-            if is_isolated and client.session.kind is Kind.PUBSUB:
-                client.session.close()  # It would miss messages without noticing.
 
     # As the entry node
+
+    def _check_subscribers(self) -> None:
+        """After a long silence, the nodes that have dropped messages may be gone, or too old to report it."""
+        now_ms, publications = self.world.now_ms(), self._server.publications
+        if not self._core.voters.can_reach_majority():
+            publications.disconnect_routed(now_ms)
+        elif now_ms - self._checked_ms > _TICK_MS + self._options.cluster_node_timeout:
+            publications.disconnect_routed(self._checked_ms + _TICK_MS)
+        self._checked_ms = now_ms
+        publications.check_losses()
 
     def _admits(self) -> bool:
         return not self._why_unavailable()

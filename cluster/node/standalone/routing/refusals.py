@@ -6,6 +6,7 @@ from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry, is_custom
 from starling.cluster.node.standalone.routing.splitting import SPLITTABLE, is_splittable
+from starling.cluster.session.keyspace_events import KeyspaceEvents
 from starling.cluster.session.session import SEVERAL_SLOTS
 from starling.protocol.resp.types import ErrorReply
 
@@ -31,7 +32,9 @@ def _unavailable(what: str, reason: str) -> ErrorReply:
     )
 
 
-def refusal(entry: CommandEntry, argv: list[bytes], *, is_in_transaction: bool) -> ErrorReply | None:
+def refusal(
+    entry: CommandEntry, argv: list[bytes], events: KeyspaceEvents, *, is_in_transaction: bool
+) -> ErrorReply | None:
     name = entry.name
     if name in _REFUSED:
         return _unavailable(_title(name), _REFUSED[name])
@@ -47,6 +50,9 @@ def refusal(entry: CommandEntry, argv: list[bytes], *, is_in_transaction: bool) 
         return _unavailable(_title(name), reason)
     if name in ("subscribe", "psubscribe") and any(each.startswith(_NOTIFICATIONS) for each in argv[1:]):
         return _unavailable("A subscription to keyspace notifications", _OWN_PORT)
+    if name == "psubscribe" and any(map(events.can_match, argv[1:])):
+        reason = f"{_OWN_PORT}, or begin the pattern with the prefix of your own channels"
+        return _unavailable("A pattern that matches keyspace notifications", reason)
     return _unavailable(f"{_title(name)} without keys", _OWN_PORT) if is_custom(entry.spec) else None
 
 
