@@ -4,12 +4,25 @@ the primary has one too.
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable
+from typing import Final
 
+from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.protocol.resp.types import Reply
+
+UNIQUE_ID_MIN: Final = 1 << 32
+
+
+def _first_unique_id(core: Core) -> int:
+    """Behind one address, an ID must name one client in the whole cluster, so each process counts from a
+    point of its own. IDs stay below 2**53, which JavaScript can hold.
+    """
+    process = f"{core.me.node_id} {core.me.incarnation}"
+    return UNIQUE_ID_MIN + int(hashlib.sha256(process.encode()).hexdigest()[:13], 16)
 
 
 class Sessions:
@@ -30,6 +43,13 @@ class Sessions:
     ) -> Session:
         """Creates and registers the session of a new client."""
         server = self._server
+        if (
+            server.core is not None
+            and server.is_sharded
+            and self._next_id < UNIQUE_ID_MIN
+            and server.options.has_standalone_port()
+        ):
+            self._next_id = _first_unique_id(server.core)  # CONFIG SET can open the port at any time.
         session = Session(self._new_id(), address, local_address, deliver, close, server.clock.monotonic_ms())
         session.last_interaction_ms = session.created_ms
         session.context = Context(server, session)

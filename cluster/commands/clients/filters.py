@@ -65,8 +65,10 @@ class ClientFilter:
         if ctx.session.origin.is_sentinel:
             found = (session for session in found if session.origin.is_sentinel)
         elif ctx.session.origin.stream is not None:
-            # All nodes get this request, so each covers the other clients that have connected to it.
-            found = (each for each in found if each.origin.stream is None and not _is_same(each, ctx.session))
+            # All nodes get this request, so each covers the clients that have connected to it.
+            found = (each for each in found if each.origin.stream is None)
+            if self.skips_me:
+                found = (each for each in found if not _is_same(each, ctx.session))
         for predicate in self.predicates.values():
             found = filter(predicate, found)
         skipped = ctx.session if self.skips_me else None

@@ -85,20 +85,6 @@ def on_all_nodes(survey: Survey, name: str, argv: list[bytes]) -> Procedure:
     return min(parts, key=lambda part: (part.was_refused, part.reply[0].startswith(b"-NOTBUSY"))).reply
 
 
-def is_for_user(argv: list[bytes]) -> bool:
-    """Whether CLIENT KILL has a USER filter, and no client IDs, which are valid on one node only."""
-    filters = {each.lower() for each in argv[2::2]}
-    return b"user" in filters and filters.isdisjoint((b"id", b"not-id"))
-
-
-def kill_user(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
-    """CLIENT KILL USER revokes access, so it must reach the clients of every entry node."""
-    parts = [for_node(node_id, argv) for node_id, peer in tunnels.core.peers.items() if not peer.seems_down()]
-    yield parts
-    replies = [part.reply for part in parts if not b"".join(part.reply).startswith(b"-ERR No such user")]
-    return (first_error(replies) or _sum(argv, replies)) if replies else parts[0].reply
-
-
 def on_all_primaries(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Procedure:
     """A primary that has stopped is awaited, or its successor."""
     replies: dict[str, Pieces] = {}

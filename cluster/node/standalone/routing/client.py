@@ -225,6 +225,8 @@ class RoutedClient:
             self._pushes = bytearray()
         if self.session.waiting is self._dispatcher and not self._pipeline.count:
             self.session.waiting = None
+        if self.session.close_after_reply:
+            self._close()
 
     def _is_stuck(self) -> bool:
         """Counts the checks since the last reply, or since a part of a large request was passed on."""

@@ -8,7 +8,7 @@ from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.routed import session_fields
-from starling.cluster.node.standalone.routing import broadcast, scripts
+from starling.cluster.node.standalone.routing import broadcast, client_commands, scripts
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.refusals import refusal
@@ -76,7 +76,7 @@ class Dispatcher:
                 stream.flush()
 
     def _procedure(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> Procedure | None:
-        name, session, tunnels = entry.name, self._session, self._tunnels
+        name, session = entry.name, self._session
         if session.queue is not None:
             runs = name == "exec" and not (session.queue_failed or session.watch_broken)
             return self._transactions.execute(argv, queued) if runs else None
@@ -85,8 +85,10 @@ class Dispatcher:
         if name in ("wait", "waitaof"):
             self._blocks = True
             return self._waits.run(name, argv)
-        if name == "client|kill" and broadcast.is_for_user(argv):
-            return broadcast.kill_user(tunnels, argv)
+        if name == "client|list":
+            return client_commands.list_clients(self._survey, session, argv)
+        if name == "client|kill":
+            return client_commands.kill_clients(self._survey, session, argv)
         if name == "script|exists":
             return scripts.exists(self._survey, argv)
         return self._on_several_nodes(name, argv)
