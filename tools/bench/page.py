@@ -24,7 +24,7 @@ MARKERS = {
 _WORST = 8
 _MAIN_ROW = re.compile(rf"[GS]ET(, pipeline 16|, .*: p\d+)?|({TITLE}|{ASYNC_TITLE}).*")
 """The rows that the page shows whatever their ratio: throughput, latency and the cost of write acks."""
-_DEPLOYED_ROW = re.compile(r"deployed:(async|acks):set:\d+:rate")
+_DEPLOYED_ROW = re.compile(r"deployed:(async|acks):set:\d+:(rate|primary-cpu)")
 
 
 def require(page: Path, suite: str) -> None:

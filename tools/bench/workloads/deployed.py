@@ -1,6 +1,7 @@
 """Measures the recommended deployment: a primary and two replicas with AOFs, and no pipelining.
 
-`deployed:MODE:WORKLOAD:CLIENTS` has three rows: `rate`, `p99`, and `cpu` per request over all three nodes.
+`deployed:MODE:WORKLOAD:CLIENTS` has four rows: `rate`, `p99`, and the CPU time per request of all three nodes
+(`cpu`) and of the primary (`primary-cpu`). The last one limits nodes that have cores of their own.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from starling.tools.bench.workloads.targets import DEFAULT_NODE_TIMEOUT_MS, Targ
 from starling.tools.bench.workloads.unpipelined import Operation, play
 
 CLIENTS = (1, 8, 50)
-FIGURES = {"rate": PER_SECOND, "p99": " ms", "cpu": " us CPU"}
+FIGURES = {"rate": PER_SECOND, "p99": " ms", "cpu": " us CPU", "primary-cpu": " us CPU"}
 RELAYED = "relayed-"
 _DURATION_FACTOR = 5
 """A round lasts this many times as long as a command is measured."""
@@ -99,19 +100,20 @@ class _Shard:
         for admin in self.admins:
             admin.call("CONFIG", "SET", *settings)
 
-    def read(self, setting: _Setting, operations: Sequence[Operation]) -> tuple[float, float, float]:
+    def read(self, setting: _Setting, operations: Sequence[Operation]) -> tuple[float, ...]:
         """Returns the FIGURES."""
         machine = self._machines[setting.mode.is_relayed and self.program.is_starling]
         before_s = self.catch_up()
         seconds, waits_s = play(machine.port, setting.clients, operations)
-        spent_s, count = self.catch_up() - before_s, len(waits_s)
-        return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, spent_s / count * 1e6
+        count = len(waits_s)
+        spent_us = [(end - start) / count * 1e6 for start, end in zip(before_s, self.catch_up(), strict=True)]
+        return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, sum(spent_us), spent_us[0]
 
-    def catch_up(self) -> float:
-        """Waits until the replicas have applied every write, and returns the CPU seconds of all nodes."""
+    def catch_up(self) -> list[float]:
+        """Waits until the replicas have applied every write, and returns the CPU seconds of each node."""
         if self.admins[0].call_all([("SET", "last", "write"), ("WAIT", 2, TIMEOUT_S * 1000)])[1] != 2:
             raise RejectedError(f"{self.program.name} has lost a replica")
-        return cpu_s(*self.admins)
+        return list(map(cpu_s, self.admins))
 
 
 def deployed_ids() -> list[str]:
@@ -152,7 +154,7 @@ def _measure(plan: Plan, setting: _Setting, batches: Batches, shards: deque[_Sha
     names = shards[0].admins[0].call("ACL", "CAT", "write")
     writes = {name.upper() for name in names} | {b"EVALSHA", b"EXEC"}
 
-    def one_round(operations: Sequence[Sequence[Request]]) -> dict[str, tuple[float, float, float]]:
+    def one_round(operations: Sequence[Sequence[Request]]) -> dict[str, tuple[float, ...]]:
         ours = theirs = [list(round_trips(each, set())) for each in operations]
         if setting.mode.has_acks:
             theirs = [list(round_trips(each, writes)) for each in operations]
@@ -163,7 +165,7 @@ def _measure(plan: Plan, setting: _Setting, batches: Batches, shards: deque[_Sha
         }
 
     warm_up = list(batches.mixed(_WARM_UP_OPERATIONS))
-    operation_s = mean(1 / rate for rate, _, _ in one_round(warm_up).values()) * mean(map(len, warm_up))
+    operation_s = mean(1 / rate for rate, *_ in one_round(warm_up).values()) * mean(map(len, warm_up))
     count = plan.requests or max(round(plan.seconds * _DURATION_FACTOR / operation_s), _WARM_UP_OPERATIONS)
     rounds = [one_round(list(batches.mixed(count))) for _ in range(plan.rounds)]
     for at, (row_id, unit) in enumerate(zip(setting.row_ids(), FIGURES.values(), strict=True)):

@@ -24,6 +24,8 @@ _REGRESSION = 0.03
 """The share by which a mean may be worse than that of --baseline."""
 _SHORT_WAIT_MS = 10
 """A shorter wait meets its target whatever the peers' is."""
+_MONITORED = "wait:monitored:p99"
+"""The exception, because monitoring never ends."""
 _ADMIN_TARGETS = {"info": 0.5, "cluster-slots": 0.5, "cluster-shards": 0.5}
 """The rows that are not data commands, with the lowest acceptable speed of each."""
 _TARGET_COLUMNS = ("", "result", "target", "")
@@ -114,10 +116,10 @@ def _aged_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
 def _wait_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     """Yields the ratio of every long wait, and the longest of the short ones."""
     waits_ms = _values(rows, STARLING.name)
-    short = {row: each for row, each in waits_ms.items() if each < _SHORT_WAIT_MS}
+    short = {row: each for row, each in waits_ms.items() if each < _SHORT_WAIT_MS and row != _MONITORED}
     for row, ratio in _ratios(rows).items():
         if row not in short:
-            yield Headline(row, f"times the wait, {row} ({waits_ms[row]:.0f} ms)", 1 / ratio, at_most=1.5)
+            yield Headline(row, f"times the wait, {row} ({waits_ms[row]:.1f} ms)", 1 / ratio, at_most=1.5)
     if short:
         yield _highest("wait-short", f"ms, longest of {len(short)} short waits", short, _SHORT_WAIT_MS)
 
@@ -143,6 +145,10 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         yield Headline("deployed-mean", title, geometric_mean(rates.values()), 1.0)
         worst = min(rates, key=rates.__getitem__)
         yield Headline("deployed-worst", "rate, worst", rates[worst], 0.8, row=worst)
+    if costs := {row: 1 / each for row, each in direct.items() if row.endswith(":primary-cpu")}:
+        title = f"times the primary's CPU time, geometric mean of {len(costs)} rows"
+        yield Headline("primary-cpu-mean", title, geometric_mean(costs.values()), at_most=1.0)
+        yield _highest("primary-cpu-worst", "times the primary's CPU time, worst", costs, 1.2)
     for pattern in (*(f"deployed:{mode.name}:*:rate" for mode in MODES), "deployed:*:p99", "deployed:*:cpu"):
         if some := [each for row, each in direct.items() if matches(row, pattern)]:
             yield Headline(pattern, f"ratio, geometric mean of {pattern}", geometric_mean(some))

@@ -33,6 +33,7 @@ _CLIENTS = 900
 _DURATION_FACTOR = 25
 """Repeated requests go on for this many times as long as a command is measured."""
 _PAUSE_S = 0.01
+_MONITORED_PAUSE_S = 0.25
 _EXPIRING_FIELDS = b"""for field = 1, tonumber(ARGV[1]) do
     redis.call('HSET', KEYS[1], field, 'v')
     redis.call('HPEXPIRE', KEYS[1], 1, 'FIELDS', 1, field)
@@ -72,24 +73,31 @@ def _populate(target: Target, keys: int, value_bytes: int) -> None:
         target.client.call("DEBUG", "POPULATE", keys, "key", value_bytes, timeout_s=TIMEOUT_S)
 
 
-def _repeat(target: Target, plan: Plan, requests: Sequence[Request], clients: int) -> list[float]:
+def _repeat(
+    target: Target, plan: Plan, requests: Sequence[Request], clients: int, pause_s: float = _PAUSE_S
+) -> list[float]:
     chunks = list(pipelines(([each] for each in requests), 1))
     with probed(target.server.port) as waits_ms:
         until_s = time.monotonic() + plan.seconds * _DURATION_FACTOR
         while time.monotonic() < until_s:
             deque(exchange(target.connections[:clients], chunks), 0)
-            time.sleep(_PAUSE_S)
+            time.sleep(pause_s)
     return waits_ms
 
 
-def _monitoring(target: Target, plan: Plan) -> list[float]:
+def _monitoring(sections: Request, pause_s: float, target: Target, plan: Plan) -> list[float]:
     _populate(target, plan.keys, 100)
     raise_descriptor_limit(2 * _CLIENTS)
     with ExitStack() as stack:
         for _ in range(_CLIENTS - len(target.connections)):
             stack.enter_context(closing(Connection(target.server.port, greeting=[(b"PING",)])))
-        requests = [(b"INFO",), (b"CLIENT", b"LIST"), (b"MEMORY", b"STATS"), (b"CONFIG", b"GET", b"*")]
-        return _repeat(target, plan, requests, 1)
+        requests = [
+            (b"INFO", *sections),
+            (b"CLIENT", b"LIST"),
+            (b"MEMORY", b"STATS"),
+            (b"CONFIG", b"GET", b"*"),
+        ]
+        return _repeat(target, plan, requests, 1, pause_s)
 
 
 def _info(target: Target, plan: Plan) -> list[float]:
@@ -161,7 +169,8 @@ def _defrag(target: Target, plan: Plan) -> list[float]:
 
 _WORK: dict[str, Callable[[Target, Plan], list[float]]] = {
     "info": _info,
-    "monitoring": _monitoring,
+    "monitoring": partial(_monitoring, (), _PAUSE_S),
+    "monitored": partial(_monitoring, (b"everything",), _MONITORED_PAUSE_S),
     "large-values": _large_values,
     "bgsave": _bgsave,
     "defrag": _defrag,

@@ -40,8 +40,19 @@ def test_the_mean_compares_rates_at_the_primary_with_the_better_peer():
     )
 
 
+def test_the_primary_s_cpu_time_is_a_multiple_of_the_better_peer_s():
+    rows = [
+        row_of(f"deployed:{name}:primary-cpu", " us CPU", {"Starling": cost, "Redis": 9, "Valkey": 4})
+        for name, cost in {"async:set:1": 8, "acks:set:1": 2, "relayed-acks:set:1": 50}.items()
+    ]
+    found = {each.id: each.value for each in headlines({"deployed": rows})}
+    assert found == pytest.approx({"primary-cpu-mean": 1, "primary-cpu-worst": 2})
+
+
 @pytest.mark.e2e
-def test_a_selected_setting_has_three_rows():
+def test_a_selected_setting_has_four_rows():
     redis, name = Program("Redis", (str(peer_program("redis-8.8")),)), "deployed:relayed-acks:set:8"
     rows = list(run_deployed(Plan([STARLING, redis], 1, 0.001, 0, rows=[name])))
-    assert [row.id for row in rows if row.ratio()] == [f"{name}:rate", f"{name}:p99", f"{name}:cpu"]
+    figures = ("rate", "p99", "cpu", "primary-cpu")
+    assert [row.id for row in rows if row.ratio()] == [f"{name}:{each}" for each in figures]
+    assert rows[3].value("Redis") < rows[2].value("Redis")

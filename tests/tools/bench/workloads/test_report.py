@@ -89,5 +89,6 @@ def test_aged_rows_are_judged_by_the_worst_including_an_undercount() -> None:
 
 def test_a_wait_meets_its_target_if_it_is_short_or_close_to_the_better_peers() -> None:
     rows = [row("short", 9, 1, 1), row("close", 28, 20, 30), row("long", 32, 30, 20)]
+    rows.append(row("wait:monitored:p99", 2, 1, 1))
     found = {each.row or each.id: each.cells()[-1] for each in headlines({"waits": rows})}
-    assert found == {"short": "", "close": "", "long": "missed"}
+    assert found == {"short": "", "close": "", "long": "missed", "wait:monitored:p99": "missed"}
