@@ -15,33 +15,43 @@ cdef extern from "Python.h":
 
 cdef enum:
     SHORT_BYTES = 512  # Beyond this, zlib's speed pays for the call.
+    KEPT_BYTES_MAX = 4096
 
-cdef unsigned int[256] CRC
+cdef unsigned int[4][256] CRC  # CRC[n] is for a byte that n more follow ("slicing by four").
 cdef const char* HEX = b"0123456789abcdef"
 
 
 cdef void fill() noexcept:
-    cdef unsigned int rest, value, _
+    cdef unsigned int rest, value, table, _
     for value in range(256):
         rest = value
-        for _ in range(8):
-            rest = rest >> 1 ^ (0xEDB88320U if rest & 1 else 0)
-        CRC[value] = rest
+        for table in range(4):
+            for _ in range(8):
+                rest = rest >> 1 ^ (0xEDB88320U if rest & 1 else 0)
+            CRC[table][value] = rest
 
 
 fill()
 
 
-cdef inline unsigned int short_crc(const char* at, const char* end, unsigned int crc) noexcept:
+cdef unsigned int short_crc(const char* start, const char* end, unsigned int crc) noexcept:
+    cdef const unsigned char* at = <const unsigned char*>start
     crc = ~crc
-    while at < end:
-        crc = crc >> 8 ^ CRC[(crc ^ <unsigned char>at[0]) & 0xFF]
+    while end - <const char*>at >= 4:
+        crc ^= at[0] | at[1] << 8 | at[2] << 16 | <unsigned int>at[3] << 24
+        crc = CRC[3][crc & 0xFF] ^ CRC[2][crc >> 8 & 0xFF] ^ CRC[1][crc >> 16 & 0xFF] ^ CRC[0][crc >> 24]
+        at += 4
+    while <const char*>at < end:
+        crc = crc >> 8 ^ CRC[0][(crc ^ at[0]) & 0xFF]
         at += 1
     return ~crc
 
 
 cdef inline char* put(char* at, const char* data, Py_ssize_t size) noexcept:
-    memcpy(at, data, size)
+    if size == 1:
+        at[0] = data[0]
+    elif size:
+        memcpy(at, data, size)
     return at + size
 
 
@@ -52,7 +62,7 @@ cpdef bint has_at(bytearray data, bytes piece, long long at) noexcept:
 
 
 cpdef clear(bytearray out):
-    if len(out) > SHORT_BYTES:
+    if len(out) > KEPT_BYTES_MAX:
         out.clear()
     elif len(out):
         PyByteArray_AS_STRING(out)[0] = 0

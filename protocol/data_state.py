@@ -51,10 +51,11 @@ class DataState(IntEnum):
     @property
     def is_discarded(self) -> bool:
         """Whether the data must be neither served nor saved."""
-        return self in (LOADING, TORN)
+        return self in DISCARDED
 
 
 LOADING, EMPTY, TORN, DAMAGED, SUSPECT, RESTORED, DIVERGED, PROVEN, BEHIND, CURRENT = DataState
+DISCARDED = (LOADING, TORN)
 
 
 class DataEvent(Enum):

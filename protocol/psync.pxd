@@ -3,6 +3,7 @@ cimport cython
 from starling.protocol.resp.fast_reader cimport read_plain
 from starling.protocol.resp.large_bulks cimport is_large
 from starling.protocol.resp.primitives cimport encode_command
+from starling.protocol.reused_lists cimport take_last
 
 
 @cython.final

@@ -20,6 +20,7 @@ from starling.protocol.resp.fast_reader import read_plain
 from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
+from starling.protocol.reused_lists import take_last
 from starling.protocol.values import value
 
 SHARDING_COUNTS = b"sharding-counts:"
@@ -201,7 +202,7 @@ class CommandStream:
     def next(self) -> tuple[list[bytes], bytes] | None:
         """Returns the next command and its raw bytes, or None if it is incomplete. Raises PsyncError."""
         if self._whole:
-            argv = self._whole.pop()
+            argv = take_last(self._whole)
             return argv, encode_command(argv)
         if self._parsed:
             argv = self._parsed.pop()

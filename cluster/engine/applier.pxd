@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
+from starling.cluster.store.keyspace cimport Keyspace
 
 
 @cython.final
@@ -15,5 +16,5 @@ cdef class Applier:
 
     @cython.locals(name=bytes)
     cpdef apply(self, list argv)
-    @cython.locals(context=Context)
+    @cython.locals(context=Context, database=Keyspace)
     cdef _apply(self, list argv)

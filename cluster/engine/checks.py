@@ -19,6 +19,7 @@ from starling.cluster.server.scripting import busy_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.errors import LOADING
+from starling.protocol.data_state import DISCARDED
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -389,7 +390,7 @@ def check_loading(server: Server, request: Request) -> Reply:
 def check_data_usable(server: Server, request: Request) -> Reply:
     """Keeps clients from taking dropped data for an empty data set, and from seeing half of a script."""
     replication = server.replication
-    if replication.data.state.is_discarded:
+    if replication.data.state in DISCARDED:  # The property would run interpreted code.
         uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
         return NO_USABLE_DATA if uses_data else PASS
     core = server.core

@@ -4,6 +4,7 @@ from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.resp.large_bulks cimport has_large
 from starling.protocol.resp.primitives cimport add_bytes, encode_command
+from starling.protocol.reused_lists cimport drop_all
 
 cdef int _AOF, _REPLICAS, _OBSERVER
 
@@ -15,13 +16,14 @@ cdef class Propagation:
     cdef object _out_of_memory
     cdef public object observer
     cdef public list pending
+    cdef list _spare
     cdef public int depth, targets
 
     @cython.locals(has_aof=cython.bint, has_replicas=cython.bint, observed=cython.int)
     cdef int _wanted(self, int targets, int allowed) except -1
     cpdef add(self, object database, list argv)
     cpdef add_call(self, object database, list argv, list rewritten, int targets)
-    @cython.locals(pending=list)
+    @cython.locals(pending=list, spare=list)
     cpdef flush(self, bint together, bint to_replicas=*)
     @cython.locals(allowed=cython.int, all_targets=cython.int, targets=cython.int, wraps=cython.bint)
     cdef _feed_all(self, list pending, bint together, bint to_replicas)

@@ -16,6 +16,7 @@ from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol.resp.large_bulks import command_pieces, has_large
 from starling.protocol.resp.primitives import add_bytes, encode_command
+from starling.protocol.reused_lists import drop_all
 
 _MULTI = encode_command([b"MULTI"])
 _EXEC = encode_command([b"EXEC"])
@@ -35,7 +36,16 @@ class Propagation:
     writes with redis.set_repl().
     """
 
-    __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "depth", "observer", "pending", "targets")
+    __slots__ = (
+        "_aof_buffer",
+        "_out_of_memory",
+        "_replication",
+        "_spare",
+        "depth",
+        "observer",
+        "pending",
+        "targets",
+    )
 
     def __init__(
         self, replication: Replication, aof_buffer: AofBuffer, out_of_memory: Callable[[], None]
@@ -45,6 +55,8 @@ class Propagation:
         self._replication = replication
         self._aof_buffer = aof_buffer
         self.pending: list[tuple[int, list[bytes], int]] = []
+        self._spare: list[tuple[int, list[bytes], int]] | None = None
+        """An empty list, which takes turns with `pending`."""
         self.depth = 0
         """The number of nested calls in progress: 0 between requests, 2 or more inside EXEC or a script."""
         self.targets = ALL
@@ -88,7 +100,8 @@ class Propagation:
         replicas have already received them.
         """
         assert not self.depth, "A flush would split the writes of a request"
-        pending, self.pending = self.pending, []
+        pending, spare, self._spare = self.pending, self._spare, None
+        self.pending = [] if spare is None else spare
         try:
             self._feed_all(pending, together, to_replicas)
             if self.observer is not None and to_replicas:
@@ -98,6 +111,8 @@ class Propagation:
         except MemoryError:
             self._out_of_memory()
             raise
+        drop_all(pending)
+        self._spare = pending
 
     def _feed_all(
         self, pending: list[tuple[int, list[bytes], int]], together: bool, to_replicas: bool

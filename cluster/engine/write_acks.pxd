@@ -7,6 +7,9 @@ from starling.cluster.replication.primary cimport Replica
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
+from starling.protocol.reused_lists cimport holds
+
+cdef object _NORMAL, _PUBSUB
 
 
 @cython.final
@@ -17,17 +20,17 @@ cdef class WriteAcks:
     cdef Server _server
     cdef Replication _replication
     cdef ReplicaProgress _progress
-    cdef long long _written, _client_offset, _getack_offset, _now_ms
+    cdef long long _written, _client_offset, _start_offset, _getack_offset, _now_ms
     cdef long long _timeouts_from_ms, _timeout_ms, _lease_ends_ms, _owned_ms
     cdef bint _can_be_failed_over, _is_replica
-    cdef tuple _stable_set
+    cdef list _stable_set
     cdef Count _inputs
     cdef long long _core_inputs
-    cdef object _core, _epoch
+    cdef object _core, _epoch, _unconfirmed, _held_read
     cdef dict __dict__
 
     cdef _follow_core(self)
-    @cython.locals(offset=cython.longlong, deadline_ms=cython.longlong, redirects=cython.bint)
+    @cython.locals(offset=cython.longlong, deadline_ms=cython.longlong, is_client=cython.bint, redirects=cython.bint)
     cpdef AckRequirement requirement_for(self, Session session, list argv, object reply, long long before,
                                          long long now_ms)
     cdef long long _await_all_changes(self) except *

@@ -52,8 +52,10 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
+from starling.protocol.reused_lists import holds
 
-CLIENT_KINDS = (Kind.NORMAL, Kind.PUBSUB)
+_NORMAL, _PUBSUB = Kind.NORMAL, Kind.PUBSUB
+CLIENT_KINDS = (_NORMAL, _PUBSUB)
 """With RESP3, a subscribed client can read and write too."""
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _FOREVER_MS = 1 << 60
@@ -121,7 +123,7 @@ class WriteAcks:
         self._script_had_slots = False
         self._waiting: dict[WaitingConnection, None] = {}
         self._now_ms = 0
-        self._stable_set: tuple[Progress, ...] = ()
+        self._stable_set: list[Progress] = []
         """The in-sync set, while it is large enough and no ack of a member can change it."""
         # What requests need of the core. It holds until the core's next input.
         self._inputs, self._core_inputs = server.core.inputs if server.core is not None else Count(), -1
@@ -131,7 +133,7 @@ class WriteAcks:
     def _follow_core(self) -> None:
         core = self._core
         if core is not None and self._inputs.value != self._core_inputs:
-            self._core_inputs, self._stable_set = self._inputs.value, ()
+            self._core_inputs, self._stable_set = self._inputs.value, []
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
             self._is_replica, self._lease_ends_ms = (
                 core.me.is_replica,
@@ -149,7 +151,8 @@ class WriteAcks:
         `before` is `session.write_offset` from before the request ran; if that has changed, the request was a
         write.
         """
-        if session.kind not in CLIENT_KINDS or self._replication.primary is not None:
+        is_client = session.kind is _NORMAL or session.kind is _PUBSUB
+        if not is_client or self._replication.primary is not None:
             return None
         self._update_slot_ownership(now_ms)
         if self._was_without_slots() and is_unused(self._server):
@@ -159,6 +162,9 @@ class WriteAcks:
             self._written = max(self._written, session.write_offset)
             self._client_offset = max(self._client_offset, session.write_offset)
             return AckRequirement(session.write_offset, now_ms, deadline_ms, True)  # noqa: FBT003 - a keyword is slow
+        offset = max(self._written, self._replication.data_offset)
+        if offset <= min(self.acknowledged, self.confirmed) and self.read_lease_ends_ms() >= now_ms:
+            return None  # No reply would wait, so the command does not matter.
         # After a delayed EXEC, `argv` is the transaction's last command.
         spec = COMMANDS[b"exec"] if session.last_command == "exec" else self._server.runner.lookup(argv)
         # A script can return any error, so the text does not show whether the request was executed.
@@ -253,7 +259,7 @@ class WriteAcks:
             return False
         progress = self._progress.acked(node_id, offset)
         self._follow_core()
-        if progress in self._stable_set and not self._replication.awaits_aof:
+        if holds(self._stable_set, progress) and not self._replication.awaits_aof():
             self._update_offsets()
             return False
         had_stalled = node_id in self._progress.stalled
@@ -324,7 +330,7 @@ class WriteAcks:
         lacks = self.is_on and self._replication.primary is None and not self._enough()
         # A new primary's first replica needs a moment to sync, so writes wait instead of failing.
         since_ms = max(self._started_ms, self._timeouts_from_ms)
-        if self._replication.awaits_aof:
+        if self._replication.awaits_aof():
             since_ms = max(since_ms, self._had_aof_ms)  # So does the first rewrite of a small AOF.
         else:
             self._had_aof_ms = now_ms
@@ -351,7 +357,7 @@ class WriteAcks:
 
     def _start_over(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
-        self._stable_set = ()
+        self._stable_set = []
         self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
@@ -365,7 +371,7 @@ class WriteAcks:
         that set, this method also proposes the change to the other primaries.
         """
         self._follow_core()
-        core, self._stable_set = self._core, ()
+        core, self._stable_set = self._core, []
         if core is None or not self.is_on or core.me.is_replica or self._replication.primary is not None:
             return
         if self._epoch < core.reelected_epoch <= core.me.config_epoch:
@@ -390,7 +396,7 @@ class WriteAcks:
                     proposed == agreed and self._can_be_failed_over and not self._must_report_writable
                 )
                 if is_settled and self._progress.late.isdisjoint(members):
-                    self._stable_set = tuple(map(self._progress.of, members))
+                    self._stable_set = list(map(self._progress.of, members))
         self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
@@ -457,7 +463,7 @@ class WriteAcks:
     def _enough(self) -> bool:
         me = self._core.me.node_id if self._core is not None else ""
         count = sum(each != me and each not in self._progress.stalled for each in self._agreed() or ())
-        return count >= self._server.options.cluster_write_acks > 0 and not self._replication.awaits_aof
+        return count >= self._server.options.cluster_write_acks > 0 and not self._replication.awaits_aof()
 
     def _propose(self, now_ms: int) -> None:
         core = self._core

@@ -4,8 +4,11 @@ from starling.cluster.replication.replication cimport LinkStatus, Replication
 from starling.protocol.psync cimport CommandStream
 from starling.protocol.resp.large_bulks cimport join_small
 from starling.protocol.resp.primitives cimport decimal, encode_command
+from starling.protocol.reused_lists cimport drop_all
 
 cdef str _PAYLOAD, _LOADING, _STREAM
+cdef object _ACK_DUE
+cdef long long STALL_MS
 
 cdef bytes _lower_if_special(bytes name)
 
@@ -23,7 +26,7 @@ cdef class AckDue:
 @cython.final
 cdef class Apply:
     cdef readonly list commands
-    cdef readonly object offset
+    cdef readonly long long offset
     cdef readonly bytes marker
     cdef readonly Py_ssize_t marker_index
 
@@ -42,6 +45,7 @@ cdef class PrimaryLink:
     cdef dict __dict__
 
     cpdef list take_effects(self)
+    cpdef bint has_effects(self) except -1
     cpdef received(self, long long now_ms, object data)
     cdef _update_data_age(self, long long now_ms)
     cdef _detect_stall(self, long long now_ms)
@@ -52,4 +56,5 @@ cdef class PrimaryLink:
     cdef _on_command(self, list argv, bytes raw)
     cdef _in_transaction(self, bytes name, list argv, bytes raw)
     cdef _flush(self)
+    @cython.locals(synced=cython.longlong, is_reported=cython.bint)
     cdef _acknowledge(self, long long now_ms)

@@ -40,6 +40,7 @@ from starling.protocol.psync import (
 )
 from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import decimal, encode_command
+from starling.protocol.reused_lists import drop_all
 from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
@@ -158,6 +159,7 @@ _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _NO_PASSWORD = b"without any password configured"
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
+_ACK_DUE = AckDue()
 
 
 def _lower_if_special(name: bytes) -> bytes:
@@ -215,6 +217,9 @@ class PrimaryLink:
         """
         effects, self._effects = self._effects, []
         return effects
+
+    def has_effects(self) -> bool:
+        return bool(self._effects)
 
     # Inputs
 
@@ -531,7 +536,7 @@ class PrimaryLink:
         self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
         self._go_online()
         if replication.node_id and self._options.cluster_write_acks:
-            self._effects.append(AckDue())  # A new primary serves nothing until it has our ack.
+            self._effects.append(_ACK_DUE)  # A new primary serves nothing until it has our ack.
 
     # Full sync
 
@@ -575,7 +580,7 @@ class PrimaryLink:
             if self._ack_requested:
                 # Acknowledge after everything in this read is applied, since the offset already includes it.
                 self._ack_requested = False
-                self._effects.append(AckDue())
+                self._effects.append(_ACK_DUE)
 
     def _on_command(self, argv: list[bytes], raw: bytes) -> None:
         name = _lower_if_special(argv[0]) if argv else b""
@@ -626,16 +631,18 @@ class PrimaryLink:
     def _flush(self) -> None:
         replication = self._replication
         if replication.unrecorded is not None:
-            replication.unrecorded += self._raw
+            for piece in self._raw:  # Extending a list would give up its spare capacity.
+                replication.unrecorded.append(piece)
         if self._batch_bytes:
             replication.data_offset = replication.offset + self._batch_bytes
         if self._batch or self._marker[0]:
             offset = max(replication.data_offset, replication.written_offset)
             self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
             self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
-        for piece in join_small(self._raw) if len(self._raw) > 1 else self._raw:
+        for piece in join_small(self._raw) if len(self._raw) > 2 else self._raw:
             self._replication.feed_verbatim(piece)
-        self._raw, self._raw_bytes = [], 0
+        drop_all(self._raw)
+        self._raw_bytes = 0
 
     def _acknowledge(self, now_ms: int) -> None:
         self._acked_ms = now_ms
@@ -643,7 +650,7 @@ class PrimaryLink:
             return
         synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
-        is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof)
+        is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof())
         offset = decimal(self._replication.offset)
         if is_reported:
             argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]

@@ -2,10 +2,12 @@ cimport cython
 
 from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.divergence cimport Divergence
+from starling.cluster.replication.formats cimport Formats
 from starling.cluster.replication.primary cimport Replicas
-from starling.protocol.resp.large_bulks cimport join_small
+from starling.protocol.reused_lists cimport drop_all
 
 cdef object _CURRENT
+cdef bytes _GETACK
 
 
 @cython.final
@@ -26,25 +28,28 @@ cdef class LinkStatus:
 cdef class Replication:
     cdef public Backlog backlog
     cdef public Divergence divergence
+    cdef public Formats formats
     cdef public LinkStatus link
     cdef public Replicas attachments
-    cdef public object primary, id, ancestors, pinned, formats
+    cdef public object primary, id, ancestors, pinned
     cdef public object on_outgoing, on_unrecorded, applied_database
-    cdef public object node_id, synced_offset, _options, data
+    cdef public object node_id, _options, data
     cdef public bint has_outdated_proof
-    cdef public long long offset, data_offset, written_offset, data_generation, unpropagated_changes
+    cdef public long long offset, data_offset, written_offset, synced_offset
+    cdef public long long data_generation, unpropagated_changes
     cdef public list unrecorded
     cdef readonly list replicas
-    cdef list _outgoing
+    cdef readonly list _outgoing
     cdef public int database
     cdef bint _must_select
     cdef dict __dict__
     cdef object __weakref__
 
+    cpdef bint awaits_aof(self) except -1
     cpdef bint feeds_anyone(self) except -1
     cpdef feed(self, bytes data, int database=*)
     cpdef feed_verbatim(self, bytes data)
-    cpdef list take_outgoing(self)
+    cpdef flush_outgoing(self)
     cpdef trim_backlog(self)
     cpdef ask_for_acks(self)
     cdef _feed_command(self, bytes data)

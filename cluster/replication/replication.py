@@ -29,8 +29,8 @@ from starling.protocol.data_state import DataEvent, DataState, DataStatus
 from starling.protocol.history import FIRST_TOKEN, NO_TOKEN, TOKEN, Offer, up_to
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
-from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.reused_lists import drop_all
 
 NO_ID = "0" * 40
 _CURRENT = DataState.CURRENT
@@ -163,7 +163,7 @@ class Replication:
         """
         self.on_outgoing: Callable[[], None] = lambda: None
         """A callback that is called when new bytes for the replicas are buffered and none were before. It
-        should schedule a call of take_outgoing().
+        should schedule a call of flush_outgoing().
         """
         self.on_synced: Callable[[], None] = lambda: None
         """Called when an AOF fsync advances `synced_offset`, so that a replica can report it to its
@@ -257,7 +257,6 @@ class Replication:
     def is_catching_up(self) -> bool:
         return self.link_up and self.is_stale
 
-    @property
     def awaits_aof(self) -> bool:
         """Whether a restart would lose writes despite `appendfsync always`, as it does until the first AOF
         rewrite after a full sync has ended. With cluster-write-acks, such a node acknowledges no write.
@@ -350,17 +349,15 @@ class Replication:
         if len(self._outgoing) == 1:
             self.on_outgoing()
 
-    def take_outgoing(self) -> list[bytes]:
-        """Moves the stream's new bytes into the backlog, which feeds the replicas, and returns them."""
-        pieces = join_small(self._outgoing) if len(self._outgoing) > 1 else self._outgoing
-        self._outgoing = []
-        if self.backlog is not None and pieces:
-            for piece in pieces:
+    def flush_outgoing(self) -> None:
+        """Moves the stream's new bytes into the backlog, which feeds the replicas."""
+        if self.backlog is not None and self._outgoing:
+            for piece in self._outgoing:
                 self.backlog.append(piece)
             self.trim_backlog()
+        drop_all(self._outgoing)
         if self.unrecorded:
             self.on_unrecorded()
-        return pieces
 
     def trim_backlog(self) -> None:
         """Drops backlog data that exceeds `repl-backlog-size` and has been sent to every replica."""
@@ -403,7 +400,7 @@ class Replication:
     ) -> tuple[Continue | FullResync, str]:
         """Chooses a partial or full resync for a PSYNC request. Returns the reply and a log line.
 
-        The caller must first call take_outgoing(), so that the backlog contains the latest writes.
+        The caller must first call flush_outgoing(), so that the backlog contains the latest writes.
         """
         common = self._common_offset(replica.offer, requested_id, requested_offset)
         if common >= 0:

@@ -4,6 +4,7 @@
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.list cimport PyList_New, PyList_SET_ITEM
+from cpython.object cimport Py_SIZE
 from cpython.ref cimport Py_INCREF
 from libc.string cimport memcmp, memcpy
 
@@ -70,7 +71,7 @@ cdef inline const char* address(object data) except NULL:
 
 cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1:
     cdef const char* first = address(data)
-    cdef const char* end = first + len(data)
+    cdef const char* end = first + Py_SIZE(data)
     cdef const char* taken = first + start
     cdef const char* at
     cdef Py_ssize_t count, size, index

@@ -124,16 +124,17 @@ cpdef add_header(bytearray out, bytes mark, Py_ssize_t size):
 
 
 cpdef bytes encode_command(object argv):
-    cdef Py_ssize_t size = bulk_size(len(argv)) - len(argv) - 2
+    cdef list args = <list>argv if type(argv) is list else list(argv)
+    cdef Py_ssize_t size = bulk_size(len(args)) - len(args) - 2
     cdef bytes result
     cdef char* at
-    for arg in argv:
+    for arg in args:
         if not isinstance(arg, bytes):
-            return encode_command([bytes(each) for each in argv])
+            return encode_command([bytes(each) for each in args])
         size += bulk_size(PyBytes_GET_SIZE(arg))
     result = PyBytes_FromStringAndSize(NULL, size)
-    at = write_header(PyBytes_AS_STRING(result), c"*", len(argv))
-    for arg in argv:
+    at = write_header(PyBytes_AS_STRING(result), c"*", len(args))
+    for arg in args:
         at = write_bulk(at, PyBytes_AS_STRING(arg), PyBytes_GET_SIZE(arg))
     return result
 

@@ -2,6 +2,7 @@ cimport cython
 
 from starling.protocol.resp.fast_reader cimport joined, read_arguments, read_length, read_plain
 from starling.protocol.resp.large_bulks cimport is_large
+from starling.protocol.reused_lists cimport take_last
 
 
 cdef class Limits:

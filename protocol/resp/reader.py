@@ -15,6 +15,7 @@ from starling.protocol.resp.fast_reader import joined, read_arguments, read_leng
 from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.reused_lists import take_last
 
 
 class ProtocolError(Exception):
@@ -164,7 +165,7 @@ class RequestReader:
         Raises ProtocolError, and keeps raising it on later calls. The caller must close the connection.
         """
         if self._ready:
-            return self._ready.pop()
+            return take_last(self._ready)
         return self._next_general() if self._buffer else None
 
     def peek(self) -> list[bytes] | None:
@@ -179,13 +180,14 @@ class RequestReader:
         """
         if not self.authenticated or len(data) - start > self.limits.bulk_bytes:
             return start
-        found: list[list[bytes]] = []
+        found = [] if self._ready else self._ready
         end = read_plain(data, start, found)
         if len(found) > 1:
             found.reverse()
             if self.on_pipeline is not None:
                 self.on_pipeline(found)
-        self._ready = found + self._ready if self._ready else found
+        if found is not self._ready:
+            self._ready = found + self._ready
         return end
 
     # The general parser

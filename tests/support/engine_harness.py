@@ -23,6 +23,7 @@ from starling.protocol.resp.writer import encode
 from tests.support.local import NOW_MS, QuietHost
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
+from tests.support.stream import take_stream
 
 DATABASES = 4
 """The number of databases in a test server. It is small because each allocates a dict for every slot."""
@@ -238,4 +239,4 @@ class EngineHarness:
         The first call creates the replication backlog, so earlier writes are not included.
         """
         self.replication._create_backlog()
-        return b"".join(self.replication.take_outgoing())
+        return take_stream(self.replication)

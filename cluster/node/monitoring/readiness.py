@@ -39,7 +39,7 @@ def why_not_ready(server: Server) -> str:
         return ""
     if replication.primary is not None and not replication.is_stale:
         # A rolling restart must not go on while this replica cannot acknowledge writes.
-        awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof
+        awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof()
         return "it is writing its first AOF" if awaits_aof else ""
     return "" if _primary_is_gone(server) else "it is not in sync with its primary"
 

@@ -7,5 +7,5 @@ cdef class OsAppendFile:
     cdef public int _syncs
     cdef public long long size_bytes
 
-    @cython.locals(written=Py_ssize_t)
+    @cython.locals(written=Py_ssize_t, size=Py_ssize_t, count=Py_ssize_t)
     cpdef write(self, object data)

@@ -45,12 +45,11 @@ class OsAppendFile:
         """Appends data. A partial write is truncated away, so that later data never follows half a record."""
         if self._is_torn:
             self._truncate()
-        written = 0
+        written, size = 0, len(data)
         try:
-            while written < len(data):
-                written += self._calls.write(
-                    self._descriptor, memoryview(data)[written:] if written else data
-                )
+            while written < size:
+                count = self._calls.write(self._descriptor, memoryview(data)[written:] if written else data)
+                written += count
         except (OSError, MemoryError):
             if written:
                 self._is_torn = True

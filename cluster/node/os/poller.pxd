@@ -1,53 +1,55 @@
 cimport cython
 
 from starling.cluster.node.os.transmit cimport Readiness, receive, send
+from starling.cluster.node.runtime.link_output cimport LinkOutput
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.store.clock cimport Clock
+from starling.protocol.reused_lists cimport drop_all, drop_first
 
 cdef int _READING, _WRITING, _BATCHES_MAX, _GATHER_NS
 cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX, _LARGE_SENT_BYTES_MAX, _CYCLE_BYTES_MAX
 
 
-@cython.locals(event=tuple)
-cdef bint _has_any(list ready, dict descriptors) except -1
-
-
 @cython.final
 cdef class Poller:
     cdef public object loop, poll_set, before, after
-    cdef public dict links
+    cdef public list links
     cdef public bint is_in_batch
     cdef public LoopStatistics statistics
     cdef Clock _clock
     cdef Readiness _readiness
     cdef long long _returns_ns
-    cdef int _first_descriptor
-    cdef list after_batch, _writing, _unserved, _readable
+    cdef int _first_descriptor, _next_event, _event_count
+    cdef list after_batch, _spare_callbacks, _writing, _spare_links, _served, _readable
     cdef dict _readers
     cdef Py_ssize_t cycle_bytes
 
     cpdef will_write(self, SocketLink link)
     @cython.locals(link=SocketLink)
     cpdef poll(self, tuple endpoint_types)
-    @cython.locals(now_ns=cython.longlong, began_ns=cython.longlong, wait_ms=cython.int, late_batches=cython.int,
-                   ready=list)
+    @cython.locals(now_ns=cython.longlong, began_ns=cython.longlong, late_batches=cython.int)
     cpdef run(self, long long wait_ns)
     @cython.locals(due_ns=cython.longlong)
     cpdef return_within(self, long long wait_ns)
+    cdef _wait(self, int timeout_ms)
+    @cython.locals(descriptor=cython.int)
+    cdef SocketLink _link_of(self, int event)
+    @cython.locals(event=cython.int)
+    cdef bint _has_ready_link(self) except -1
     @cython.locals(descriptors=list)
     cdef _run_readers(self)
-    cdef _run_batch(self, list ready)
-    @cython.locals(previous=cython.int, ends_ns=cython.longlong)
-    cdef _gather(self, list ready)
-    @cython.locals(callbacks=list)
+    cdef _run_batch(self)
+    @cython.locals(first=SocketLink, previous=cython.int, before_bytes=Py_ssize_t, ends_ns=cython.longlong)
+    cdef _gather(self)
+    @cython.locals(callbacks=list, spare=list)
     cdef _run_after_batch(self)
-    @cython.locals(link=SocketLink, index=Py_ssize_t, events=cython.int)
-    cdef _serve(self, list ready)
-    @cython.locals(link=SocketLink, writing=list)
+    @cython.locals(link=SocketLink, event=cython.int)
+    cdef _serve(self)
+    @cython.locals(link=SocketLink, writing=list, spare=list)
     cpdef _flush(self)
 
 
-cdef class SocketLink:
+cdef class SocketLink(LinkOutput):
     cdef readonly object peer_address, local_address
     cdef Poller _poller
     cdef object _sock, _endpoint, _on_input
@@ -56,10 +58,12 @@ cdef class SocketLink:
     cdef Py_ssize_t _queued_bytes, _taken_bytes
     cdef bint _is_full, _is_ending, _will_retry
 
+    cpdef write(self, object data)
+    cpdef Py_ssize_t unsent_bytes(self) except -1
     cpdef pause_reading(self)
     @cython.locals(reads=cython.int)
     cdef serve(self, int events)
-    @cython.locals(queue=list, left=Py_ssize_t, sent=Py_ssize_t)
+    @cython.locals(queue=list, left=Py_ssize_t, size=Py_ssize_t, sent=Py_ssize_t)
     cdef flush(self)
     cdef _received(self, bytes data)
     cdef Py_ssize_t _send(self, object data, Py_ssize_t start) except -1
@@ -67,6 +71,7 @@ cdef class SocketLink:
     cpdef _end(self, reason)
     cdef _peer_closed(self)
     cdef _cannot_receive(self, reason)
+    @cython.locals(size=Py_ssize_t)
     cdef _enqueue(self, object data)
     @cython.locals(count=Py_ssize_t, size=Py_ssize_t)
     cdef _join_first(self)

@@ -19,10 +19,12 @@ from typing import Any
 from starling.cluster.node.os.readiness import READING, WRITING, has_hung_up, new_poll_set
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
+from starling.cluster.node.runtime.link_output import LinkOutput
 from starling.cluster.node.world import Endpoint
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState
 from starling.cluster.store.clock import Clock
+from starling.protocol.reused_lists import drop_all, drop_first
 
 _READING, _WRITING = READING, WRITING
 _new_tuple = tuple.__new__
@@ -61,13 +63,6 @@ def _nothing() -> None:
     """Stands in for a callback that is not set."""
 
 
-def _has_any(ready: list[tuple[int, int]], descriptors: dict[int, Any]) -> bool:
-    for event in ready:  # noqa: SIM110 - a generator is slow
-        if event[0] in descriptors:
-            return True
-    return False
-
-
 class Poller:
     """Polls all TCP and Unix socket connections of a node, and reads those that are ready as one batch. The
     `before` and `after` callbacks run around each batch; `after` runs before any of its output is sent.
@@ -79,8 +74,8 @@ class Poller:
         self._readiness = Readiness(self.poll_set)
         self._returns_ns = 0
         self._first_descriptor = -1
-        self.links: dict[int, SocketLink] = {}
-        """The open connections, keyed by file descriptor."""
+        self.links: list[SocketLink | None] = []
+        """The open connections, indexed by file descriptor."""
         self._readers: dict[int, Callable[[], None]] = {}
         self._readable: list[int] = []
         self.is_in_batch = False
@@ -91,13 +86,18 @@ class Poller:
         self.statistics = LoopStatistics()
         self._clock = Clock(0, time.perf_counter_ns)
         self._writing: list[SocketLink] = []
-        self._unserved: list[tuple[int, int]] = []
-        """The events that the last batch left. They come first, because a new poll could starve them."""
+        # Empty lists that take turns with `after_batch` and `_writing`, or None while they are in use.
+        self._spare_callbacks: list[Callable[[], None]] | None = None
+        self._spare_links: list[SocketLink] | None = None
+        self._served: list[SocketLink] = []
+        """The connections of the current batch."""
+        self._next_event = self._event_count = 0
+        """The events that are not served yet. They come before a new poll, which could starve them."""
         self.cycle_bytes = 0
 
     def close(self) -> None:
         """Aborts all connections."""
-        for link in list(self.links.values()):
+        for link in list(filter(None, self.links)):
             link.abort()
 
     def add_reader(self, descriptor: int, callback: Callable[[], None]) -> None:
@@ -121,7 +121,7 @@ class Poller:
         """Reads from and flushes every connection whose handler is an instance of one of `endpoint_types`.
         This lets the cluster bus be served in the middle of a slow client command.
         """
-        for link in list(self.links.values()):
+        for link in list(filter(None, self.links)):
             if isinstance(link._endpoint, endpoint_types):
                 link.serve(_READING)
                 link.flush()
@@ -133,29 +133,42 @@ class Poller:
         while late_batches < _BATCHES_MAX and self.cycle_bytes < _CYCLE_BYTES_MAX:
             while self._writing:
                 self._flush()
-            wait_ms = max(0, (self._returns_ns - now_ns + 999_999) // 1_000_000)
-            ready = self._unserved or self._readiness.wait(wait_ms)
+            if self._next_event == self._event_count:
+                self._wait(max(0, (self._returns_ns - now_ns + 999_999) // 1_000_000))
             began_ns = self._clock.stopwatch_ns()
-            if _has_any(ready, self.links):
-                self._run_batch(ready)
-            elif _has_any(ready, self._readers):
-                self._serve(ready)
+            if self._has_ready_link():
+                self._run_batch()
             else:
-                self._unserved = []
-                return
+                self._serve()
+                if not self._readable:
+                    return
             if self._readable:
                 self._run_readers()
             now_ns = self._clock.stopwatch_ns()
             self.statistics.add_cycle(now_ns - began_ns)
             if now_ns >= self._returns_ns:
                 late_batches += 1
-            elif not self._unserved:
+            elif self._next_event == self._event_count:
                 self.cycle_bytes = 0
 
     def return_within(self, wait_ns: int) -> None:
         """Shortens the current run()."""
         due_ns = self._clock.stopwatch_ns() + wait_ns if wait_ns > 0 else 0
         self._returns_ns = min(self._returns_ns, due_ns)
+
+    def _wait(self, timeout_ms: int) -> None:
+        self._event_count = self._readiness.wait(timeout_ms)
+        self._next_event = 0
+
+    def _link_of(self, event: int) -> SocketLink | None:
+        descriptor = self._readiness.descriptor(event)
+        return self.links[descriptor] if descriptor < len(self.links) else None
+
+    def _has_ready_link(self) -> bool:
+        for event in range(self._next_event, self._event_count):  # noqa: SIM110 - a generator is slow
+            if self._link_of(event) is not None:
+                return True
+        return False
 
     def _run_readers(self) -> None:
         descriptors, self._readable = self._readable, []
@@ -165,21 +178,26 @@ class Poller:
             except Exception as error:
                 self._report(error)
 
-    def _run_batch(self, ready: list[tuple[int, int]]) -> None:
+    def _run_batch(self) -> None:
         self.is_in_batch = True
         try:
             self.before()
-            self._serve(ready)
-            if self.after_batch and ready:
-                self._gather(ready)
+            self._serve()
+            if self.after_batch and self._served:
+                self._gather()
             self.after()
         except Exception as error:
             # `after` writes the AOF and nodes.conf. If it did not run, the queued replies would acknowledge
             # unsaved changes.
-            self._abort_served(ready)
+            if not self._served:  # `before` has failed, and would fail again for the same events.
+                for event in range(self._next_event, self._event_count):
+                    if (link := self._link_of(event)) is not None:
+                        link.abort()
+            self._abort_served()
             self._report(error)
         finally:
             self.is_in_batch = False
+            drop_all(self._served)
         self._flush()
         if self.after_batch:
             self._run_after_batch()
@@ -194,24 +212,25 @@ class Poller:
             finally:
                 self.after()
         except Exception:
-            self._abort_served([])
+            self._abort_served()
             raise
         finally:
             self.is_in_batch = False
             self._run_after_batch()
 
-    def _gather(self, ready: list[tuple[int, int]]) -> None:
+    def _gather(self) -> None:
         """Adds the requests that have arrived meanwhile to a batch with further work, such as feeding the
         replicas. That work costs several times as much as a request, however many share it.
         """
-        previous, self._first_descriptor = self._first_descriptor, ready[0][0]
-        if len(ready) == 1 and previous == self._first_descriptor:
+        first = self._served[0]
+        previous, self._first_descriptor = self._first_descriptor, first._descriptor
+        if len(self._served) == 1 and previous == self._first_descriptor:
             return  # A lone client sends nothing until it has its reply.
         ends_ns = self._clock.stopwatch_ns() + _GATHER_NS
         while self.cycle_bytes < _CYCLE_BYTES_MAX and self._returns_ns and not self._readable:
-            before_bytes, more = self.cycle_bytes, self._readiness.wait(0)
-            ready += more
-            self._serve(more)
+            before_bytes = self.cycle_bytes
+            self._wait(0)
+            self._serve()
             if self.cycle_bytes == before_bytes or self._clock.stopwatch_ns() > ends_ns:
                 return
 
@@ -219,48 +238,50 @@ class Poller:
         self.loop.call_exception_handler({"message": "a callback failed", "exception": error})
 
     def _run_after_batch(self) -> None:
-        callbacks, self.after_batch = self.after_batch, []
+        spare, self._spare_callbacks = self._spare_callbacks, None
+        callbacks, self.after_batch = self.after_batch, [] if spare is None else spare
         for callback in callbacks:
             try:
                 callback()
             except Exception as error:
                 self._report(error)
+        drop_all(callbacks)
+        self._spare_callbacks = callbacks
         self._flush()
 
-    def _serve(self, ready: list[tuple[int, int]]) -> None:
-        """Serves connections up to _CYCLE_BYTES_MAX, and moves the other events out of `ready`."""
-        if ready is self._unserved:
-            self._unserved = []
-        for index, (descriptor, events) in enumerate(ready):
-            if self.cycle_bytes >= _CYCLE_BYTES_MAX:
-                self._unserved = ready[index:]
-                del ready[index:]
-                return
-            link = self.links.get(descriptor)
+    def _serve(self) -> None:
+        """Serves the events of the last poll, up to _CYCLE_BYTES_MAX."""
+        while self._next_event < self._event_count and self.cycle_bytes < _CYCLE_BYTES_MAX:
+            event = self._next_event
+            self._next_event += 1
+            link = self._link_of(event)
             if link is not None:
-                link.serve(events)
-            elif descriptor in self._readers:
+                self._served.append(link)
+                link.serve(self._readiness.events(event))
+            elif (descriptor := self._readiness.descriptor(event)) in self._readers:
                 self._readable.append(descriptor)
             else:
                 self._returns_ns = 0  # The descriptor is one of the event loop.
 
-    def _abort_served(self, ready: list[tuple[int, int]]) -> None:
-        served = [self.links[descriptor] for descriptor, _ in ready if descriptor in self.links]
-        for link in served + self._writing:
+    def _abort_served(self) -> None:
+        for link in self._served + self._writing:
             link.abort()
 
     def _flush(self) -> None:
         if not self._writing:
             return
-        writing, self._writing = self._writing, []
+        spare, self._spare_links = self._spare_links, None
+        writing, self._writing = self._writing, [] if spare is None else spare
         for link in writing:
             try:
                 link.flush()
             except Exception as error:
                 link.fail(error)
+        drop_all(writing)
+        self._spare_links = writing
 
 
-class SocketLink:
+class SocketLink(LinkOutput):
     """One TCP or Unix socket connection: it queues output, and passes input to its handler (`endpoint`). It
     takes ownership of a connected, non-blocking socket. `reads_max` limits the reads each time the socket is
     ready.
@@ -288,6 +309,8 @@ class SocketLink:
         self._taken_bytes = 0
         """The number of bytes already sent from the first item in the queue."""
         self._is_full = self._is_ending = self._will_retry = False
+        while len(poller.links) <= self._descriptor:
+            poller.links.append(None)
         self._watch(_READING)
         poller.links[self._descriptor] = self
 
@@ -314,7 +337,7 @@ class SocketLink:
     # Called by the endpoint
 
     def write(self, data: bytes | bytearray) -> None:
-        if data and not self._is_ending:
+        if not self._is_ending and len(data):
             self._enqueue(data)
 
     def close(self) -> None:
@@ -404,16 +427,17 @@ class SocketLink:
             while queue and left > 0:
                 if len(queue) > 1 and not self._taken_bytes:
                     self._join_first()
+                data = queue[0]
+                size = len(data)
                 # A pipeline's buffer goes out whole, or every client would hold one at the same time.
-                is_buffer = type(queue[0]) is bytearray
-                if len(queue[0]) > (_SENT_BYTES_MAX if is_buffer else _LARGE_SENT_BYTES_MAX):
+                if size > (_SENT_BYTES_MAX if type(data) is bytearray else _LARGE_SENT_BYTES_MAX):
                     left = min(left, _LARGE_SENT_BYTES_MAX)
-                sent = self._send(queue[0], self._taken_bytes)
+                sent = self._send(data, self._taken_bytes)
                 left -= sent
                 self._queued_bytes -= sent
                 self._taken_bytes += sent
-                if self._taken_bytes == len(queue[0]):
-                    del queue[0]
+                if self._taken_bytes == size:
+                    drop_first(queue, 1)
                     self._taken_bytes = 0
         except BlockingIOError:
             pass
@@ -457,7 +481,7 @@ class SocketLink:
         self._sock.close()
         self._queue.clear()
         self._queued_bytes = 0
-        del self._poller.links[self._descriptor]
+        self._poller.links[self._descriptor] = None
         if self._poller.is_in_batch:
             self._poller.after_batch.append(partial(endpoint.closed, reason))
         else:
@@ -505,8 +529,9 @@ class SocketLink:
         if not self._queue:
             self._poller.will_write(self)
         self._queue.append(data)
-        self._queued_bytes += len(data)
-        self._poller.cycle_bytes += len(data)
+        size = len(data)
+        self._queued_bytes += size
+        self._poller.cycle_bytes += size
         if self._queued_bytes > _MERGE_BYTES_MAX and not (self._is_full or self._poller.is_in_batch):
             self._poller._flush()  # All connections in order, so that no reply overtakes the stream.
 

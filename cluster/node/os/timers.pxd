@@ -9,9 +9,11 @@ cdef class Timers:
     cdef Poller poller
     cdef object out_of_memory
     cdef Clock _clock
-    cdef long long _epoch_ms
+    cdef long long _epoch_ms, _elapsed_ms
+    cdef object _now_ms
 
-    cpdef long long now_ms(self) except *
+    @cython.locals(elapsed_ms=cython.longlong)
+    cpdef object now_ms(self)
     @cython.locals(began_ns=cython.longlong)
     cpdef run_cycle(self, object callback)
 

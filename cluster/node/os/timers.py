@@ -18,9 +18,13 @@ class Timers:
         self.out_of_memory = out_of_memory
         self._clock = Clock(0, time.perf_counter_ns)
         self._epoch_ms = unix_ms - self._clock.stopwatch_ns() // 1_000_000
+        self._now_ms, self._elapsed_ms = self._epoch_ms, 0
 
     def now_ms(self) -> int:
-        return self._epoch_ms + self._clock.stopwatch_ns() // 1_000_000
+        elapsed_ms = self._clock.stopwatch_ns() // 1_000_000
+        if elapsed_ms != self._elapsed_ms:  # Within a millisecond, all requests share one integer object.
+            self._now_ms, self._elapsed_ms = self._epoch_ms + elapsed_ms, elapsed_ms
+        return self._now_ms
 
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> OsTimer:
         return OsTimer(self, when_ms, callback)

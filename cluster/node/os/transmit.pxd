@@ -1,12 +1,22 @@
 cimport cython
 
+cdef enum:
+    EVENTS = 256
+
+cdef struct Event:
+    int descriptor, events
+
 
 @cython.final
 cdef class Readiness:
     cdef object _poll_set
     cdef int _epoll
+    cdef list _found
+    cdef Event[EVENTS] _found_by_epoll
 
-    cpdef list wait(self, int timeout_ms)
+    cpdef int wait(self, int timeout_ms) except -1
+    cpdef int descriptor(self, int index) except -1
+    cpdef int events(self, int index) except -1
 
 
 cpdef bytes receive(int descriptor)

@@ -16,14 +16,22 @@ _EVENTS = 256
 
 
 class Readiness:
-    """Polls a set of descriptors."""
+    """Polls a set of descriptors, and keeps the result until the next poll."""
 
     def __init__(self, poll_set: PollSet) -> None:
         self._poll_set = poll_set
+        self._found: list[tuple[int, int]] = []
 
-    def wait(self, timeout_ms: int) -> list[tuple[int, int]]:
-        """Returns the ready descriptors and their events. Signal handlers run meanwhile."""
-        return self._poll_set.poll(timeout_ms / 1000, _EVENTS)
+    def wait(self, timeout_ms: int) -> int:
+        """Returns the number of ready descriptors. Signal handlers run meanwhile."""
+        self._found = self._poll_set.poll(timeout_ms / 1000, _EVENTS)
+        return len(self._found)
+
+    def descriptor(self, index: int) -> int:
+        return self._found[index][0]
+
+    def events(self, index: int) -> int:
+        return self._found[index][1]
 
 
 def receive(descriptor: int) -> bytes:

@@ -3,6 +3,7 @@
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.exc cimport PyErr_CheckSignals, PyErr_SetFromErrno
+from cpython.object cimport Py_SIZE
 
 import select
 
@@ -35,7 +36,6 @@ cdef extern from * nogil:
     int epoll_wait(int epoll, epoll_event* events, int count, int timeout_ms)
 
 cdef enum:
-    EVENTS = 256
     SENT_BYTES_MAX = 1 << 19
 
 READ_BYTES = 1 << 16
@@ -50,15 +50,28 @@ cdef class Readiness:
         self._poll_set = poll_set
         self._epoll = poll_set.fileno() if type(poll_set) is getattr(select, "epoll", None) else -1
 
-    cpdef list wait(self, int timeout_ms):
+    cpdef int wait(self, int timeout_ms) except -1:
         if self._epoll < 0:
-            return self._poll_set.poll(timeout_ms / 1000.0, EVENTS)
+            self._found = self._poll_set.poll(timeout_ms / 1000.0, EVENTS)
+            return len(self._found)
         cdef epoll_event[EVENTS] found
         cdef int at, count
         PyErr_CheckSignals()
         with nogil:
             count = epoll_wait(self._epoll, found, EVENTS, timeout_ms)
-        return [(found[at].data.fd, found[at].events) for at in range(count)]
+        for at in range(count):
+            self._found_by_epoll[at] = Event(found[at].data.fd, found[at].events)
+        return max(count, 0)
+
+    cpdef int descriptor(self, int index) except -1:
+        if self._epoll < 0:
+            return self._found[index][0]
+        return self._found_by_epoll[index].descriptor
+
+    cpdef int events(self, int index) except -1:
+        if self._epoll < 0:
+            return self._found[index][1]
+        return self._found_by_epoll[index].events
 
 
 cpdef bytes receive(int descriptor):
@@ -74,7 +87,7 @@ cpdef bytes receive(int descriptor):
 
 cpdef Py_ssize_t send(int descriptor, object data, Py_ssize_t start) except -1:
     cdef const char* at = PyBytes_AS_STRING(data) if isinstance(data, bytes) else PyByteArray_AS_STRING(<bytearray?>data)
-    cdef Py_ssize_t sent = c_send(descriptor, at + start, min(len(data) - start, SENT_BYTES_MAX), MSG_NOSIGNAL)
+    cdef Py_ssize_t sent = c_send(descriptor, at + start, min(Py_SIZE(data) - start, SENT_BYTES_MAX), MSG_NOSIGNAL)
     if sent < 0:
         PyErr_SetFromErrno(OSError)
     return sent

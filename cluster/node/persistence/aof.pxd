@@ -5,7 +5,10 @@ from starling.cluster.node.persistence.saved_writes cimport SavedWrites
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
+from starling.protocol.aof_primitives cimport clear
 from starling.protocol.resp.primitives cimport new_buffer
+
+cdef Py_ssize_t _REUSED_BYTES_MAX
 
 
 @cython.final
@@ -14,10 +17,11 @@ cdef class AofWriter:
     cdef Server _server
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef object _options, _faults, _file, _next, _postponed_since_ms, _written
+    cdef object _options, _faults, _file, _next, _postponed_since_ms, _world, _synced_ms
+    cdef tuple _rewound
     cdef list _syncing
     cdef str _write_error
-    cdef long long _unsynced_bytes
+    cdef long long _unsynced_bytes, _written_bytes, _written_offset
     cdef public long long size_bytes
     cdef readonly SavedWrites saved_writes
     cdef dict __dict__
@@ -25,6 +29,11 @@ cdef class AofWriter:
     @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, size=Py_ssize_t)
     cpdef flush(self, bint force=*)
     cdef _sync_if_always(self)
+    cdef bint _skips_fsync(self) except -1
+    cdef list _files_to_sync(self)
+    @cython.locals(began_ns=cython.longlong, spent_ns=cython.longlong)
+    cdef _sync_now(self)
+    cdef _mark_synced(self, long long size_bytes, long long offset)
     cdef _record_write(self, long long spent_ns)
     cdef _clear_write_error(self)
     cdef bint _is_busy(self) except -1

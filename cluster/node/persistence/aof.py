@@ -31,6 +31,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.server import Server
+from starling.protocol.aof_primitives import clear
 from starling.protocol.position import Position
 from starling.protocol.resp.primitives import new_buffer
 
@@ -41,6 +42,7 @@ POSTPONED_MS_MAX: Final = 2000
 SYNC_INTERVAL_MS: Final = 1000
 RETRY_MS: Final = 1000
 ERROR_LOG_INTERVAL_MS: Final = 30_000
+_REUSED_BYTES_MAX = 4096
 
 
 @dataclass(slots=True)
@@ -91,7 +93,7 @@ class AofWriter:
         self._unsynced_bytes = 0
         self._synced_ms = world.now_ms()
         self._postponed_since_ms: int | None = None
-        self._written = (0, 0)
+        self._written_bytes = self._written_offset = 0
         self._write_error = ""
         self._sync_error = ""
         self._retry_ms = 0
@@ -133,7 +135,7 @@ class AofWriter:
         self.annotations.file_begins()
         self.backlog.add_file(self._aof_buffer.fed_bytes - self._file.size_bytes)
         self.state = ON
-        self._mark_synced(self._written)
+        self._mark_synced(self._written_bytes, self._written_offset)
         self.recompute_size()
 
     def begin_increment(self) -> int:
@@ -298,10 +300,12 @@ class AofWriter:
         finally:
             self._record_write(self._server.clock.stopwatch_ns() - began_ns)
         size = len(aof_buffer.pending)
-        # A cleared buffer that once had its own mapping would keep it, and fault in new pages for each batch.
-        aof_buffer.pending = new_buffer(0)
+        if size <= _REUSED_BYTES_MAX:
+            clear(aof_buffer.pending)
+        else:  # A cleared buffer would keep a mapping of its own, and fault in new pages for each batch.
+            aof_buffer.pending = new_buffer(0)
         aof_buffer.taken_bytes += size
-        self._written = (aof_buffer.taken_bytes, self._server.replication.offset)
+        self._written_bytes, self._written_offset = aof_buffer.taken_bytes, self._server.replication.offset
         self._unsynced_bytes += size
         self.size_bytes += size
         self._clear_write_error()
@@ -334,7 +338,7 @@ class AofWriter:
         """Records the duration of a write, for the latency monitor also under its likely cause."""
         server = self._server
         self._loop.aof_ns += spent_ns
-        if self._options.latency_monitor_threshold:
+        if spent_ns >= 1_000_000:  # This is the lowest threshold.
             cause = (
                 "pending-fsync" if self._syncing else "active-child" if self._children.is_running else "alone"
             )
@@ -435,14 +439,14 @@ class AofWriter:
         self._server.record_latency("aof-fsync-always", spent_ns)
         self._unsynced_bytes = 0
         self._synced_ms = self._world.now_ms()
-        self._mark_synced(self._written)
+        self._mark_synced(self._written_bytes, self._written_offset)
 
-    def _mark_synced(self, written: tuple[int, int]) -> None:
-        """Records an fsync up to `written`, (AOF bytes, replication offset), and wakes WAITAOF clients."""
+    def _mark_synced(self, size_bytes: int, offset: int) -> None:
+        """Records an fsync up to these AOF bytes and this replication offset, and wakes WAITAOF clients."""
         if self.state == ON:
-            if written[0] <= self._rewound[0]:  # Later offsets now belong to other commands.
-                written = (written[0], min(written[1], self._rewound[1]))
-            self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
+            if size_bytes <= self._rewound[0]:  # Later offsets now belong to other commands.
+                offset = min(offset, self._rewound[1])
+            self._aof_buffer.synced_bytes, self._server.replication.synced_offset = size_bytes, offset
             self._server.replication.attachments.wake_waiters()
 
     def _publish_error(self) -> None:
@@ -474,10 +478,11 @@ class AofWriter:
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
             # The replication offset can advance without any write, through PINGs. That part counts as
             # fsynced.
-            self._written = (self._aof_buffer.fed_bytes, self._server.replication.offset)
+            self._written_bytes = self._aof_buffer.fed_bytes
+            self._written_offset = self._server.replication.offset
             if not self._aof_buffer.pending:
                 self._rewound = (-1, 0)
-                self._mark_synced(self._written)
+                self._mark_synced(self._written_bytes, self._written_offset)
 
     def sync_soon(self) -> None:
         """Writes the AOF buffer and starts a background fsync, whatever `appendfsync` says. Does nothing
@@ -493,7 +498,7 @@ class AofWriter:
         files = self._syncing = self._files_to_sync()
         self._unsynced_bytes = 0
         self._synced_ms = self._world.now_ms()
-        written, failures = self._written, []
+        written, failures = (self._written_bytes, self._written_offset), []
 
         def ended(file: AppendFile, failure: str) -> None:
             files.remove(file)
@@ -507,7 +512,7 @@ class AofWriter:
     def _synced(self, failure: str, written: tuple[int, int]) -> None:
         if not failure:
             if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
-                self._mark_synced(written)
+                self._mark_synced(written[0], written[1])
             self._server.replication.on_synced()
             self._host.aof_synced()
         if failure:

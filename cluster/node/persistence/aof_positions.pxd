@@ -6,6 +6,7 @@ from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.aof_delta cimport DeltaEncoder
 from starling.protocol.aof_primitives cimport add_number, add_trailer, clear, crc_from, has_at
+from starling.protocol.reused_lists cimport drop_all
 
 cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
 

@@ -16,6 +16,7 @@ from starling.protocol.aof_delta import DeltaEncoder
 from starling.protocol.aof_primitives import add_number, add_trailer, clear, crc_from, has_at
 from starling.protocol.aof_trailers import BATCH, UNTRACKED, Checkpoint, FileLink, delta_lines
 from starling.protocol.position import Ancestors, Position
+from starling.protocol.reused_lists import drop_all
 
 _CHECKPOINT_BYTES = 256 << 10
 _DELTA_BYTES_MAX = 32 << 10
@@ -179,8 +180,10 @@ class PositionAnnotations:
     def _describe_stream(self) -> None:
         pieces = self._replication.unrecorded
         if pieces:
-            self._replication.unrecorded = []
-            self._delta.add(pieces, self._aof_buffer.pending, self._aof_buffer.taken_bytes)
+            try:
+                self._delta.add(pieces, self._aof_buffer.pending, self._aof_buffer.taken_bytes)
+            finally:
+                drop_all(pieces)
 
     def _append_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer

@@ -171,7 +171,7 @@ class DataProof:
     def stop(self, *, has_snapshot: bool) -> None:
         """Records the last position at a clean shutdown, which a final save or fsync has reached."""
         replication = self._replication
-        is_counted = replication.backlog is not None and not replication.awaits_aof
+        is_counted = replication.backlog is not None and not replication.awaits_aof()
         if self._is_running and is_counted and self._has_all_writes() and not self._is_unfit():
             self._save(SavedData(Coverage.FINAL, replication.position(), self._core.replication.data_source))
         if self._is_running and (has_snapshot or self._options.appendonly):

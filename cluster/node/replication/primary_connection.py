@@ -285,8 +285,8 @@ class PrimaryConnection:
     # Effects of the state machine
 
     def _run_effects(self) -> None:
-        while effects := self._machine.take_effects():
-            for effect in effects:
+        while self._machine.has_effects():
+            for effect in self._machine.take_effects():
                 if self.is_stopped:
                     return
                 self._execute(effect)

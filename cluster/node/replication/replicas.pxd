@@ -8,6 +8,10 @@ from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.values.integers cimport parse_integer
+from starling.protocol.reused_lists cimport holds
+
+cdef Py_ssize_t UNSENT_BYTES_PAUSE
+cdef str _ONLINE, _SEND_BULK
 
 
 @cython.final
@@ -17,13 +21,16 @@ cdef class ReplicaLinks:
     cdef WriteAcks _write_acks
     cdef dict _channels
     cdef object _host, _call_soon, _replica_acked
+    cdef object _bound_flush
+    cdef bytes _piece
+    cdef long long _piece_offset
     cdef dict __dict__
 
     @cython.locals(is_one_behind=cython.bint)
     cdef _feed_all(self)
     @cython.locals(connection=ClientConnection, backlog=Backlog, offset=cython.longlong, takes_stream=cython.bint)
     cdef bint _feed(self, ReplicaChannel channel) except -1
-    cpdef bint _can_apply(self, ReplicaChannel channel, object offset) except -1
+    cpdef bint _can_apply(self, ReplicaChannel channel, long long offset) except -1
     cpdef _take_ack(self, Session session, list argv)
     cdef object _acknowledged(self, ReplicaChannel channel, bytes value, list argv)
 

@@ -45,12 +45,15 @@ from starling.protocol.psync import (
 from starling.protocol.rdb import versions
 from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
+from starling.protocol.reused_lists import holds
 
 KEEPALIVE_MS = 1000
 UNSENT_BYTES_PAUSE = 1 << 20
 """A replica is sent no more of the stream while its connection has this many unsent bytes."""
 ADDRESS_BYTES_MAX = 255
 REFUSED_REPLICAS_MAX = 64
+_ONLINE, _SEND_BULK = ONLINE, SEND_BULK
+"""C variables in the compiled build."""
 
 
 class ReplicaLinks:
@@ -69,6 +72,9 @@ class ReplicaLinks:
         self._sync_sender = SyncSender(host, self._channels, self.flush, self._go_online)
         self._needs_full_sync: deque[tuple[str, int]] = deque(maxlen=REFUSED_REPLICAS_MAX)
         """The replicas that were disconnected because they cannot apply the next part of the stream."""
+        self._bound_flush = self.flush
+        self._piece, self._piece_offset = b"", -1
+        """What _feed_all() has last read from the backlog. Replicas that keep up all need the same."""
         self._kept_alive_ms = 0
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
@@ -237,14 +243,14 @@ class ReplicaLinks:
     def _flush_soon(self) -> None:
         # With cluster-write-acks, replies to writes already wait for the replicas' acks.
         self._clients.is_stream_due = bool(self._replication.replicas) and not self._write_acks.is_on
-        self._call_soon(self.flush)
+        self._call_soon(self._bound_flush)
 
     def flush(self) -> None:
         """Sends the pending replication stream to each replica."""
         if self._write_acks.wants_acks():
             self._replication.ask_for_acks()
         try:
-            self._replication.take_outgoing()
+            self._replication.flush_outgoing()
         except MemoryError:
             # The backlog now lacks bytes that the offset counts, so replicas would get a wrong stream.
             try:
@@ -256,9 +262,10 @@ class ReplicaLinks:
         self._clients.stream_flushed()
 
     def _feed_all(self) -> None:
-        is_one_behind = False
+        is_one_behind, self._piece_offset = False, -1
         for channel in self._channels.values():
             is_one_behind |= self._feed(channel)
+        self._piece, self._piece_offset = b"", -1
         self._replication.trim_backlog()
         if is_one_behind and not self._is_poll_scheduled:
             self._is_poll_scheduled = True
@@ -279,10 +286,12 @@ class ReplicaLinks:
         if not backlog.covers(offset):
             self._drop(channel, f"Disconnecting replica {replica.address}: the backlog lacks its offset.")
             return False
-        takes_stream = replica.state == ONLINE or channel.has_rdb_channel
-        if takes_stream and self._can_apply(channel, replica.next_offset):
+        takes_stream = replica.state == _ONLINE or channel.has_rdb_channel
+        if takes_stream and self._can_apply(channel, offset):
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
-                piece = backlog.read_block(offset)
+                if offset != self._piece_offset or not self._piece:
+                    self._piece, self._piece_offset = backlog.read_block(offset), offset
+                piece = self._piece
                 offset += len(piece)
                 replica.next_offset = offset
                 channel.stream_bytes += len(piece)
@@ -544,9 +553,9 @@ class ReplicaLinks:
             else None
         )
         offset = _integer(value)
-        if offset is None or channel.replica not in self._replication.replicas:
+        if offset is None or not holds(self._replication.replicas, channel.replica):
             return NO_REPLY
-        if channel.replica.state == SEND_BULK and self._sync_sender.has_finished_sending(channel):
+        if channel.replica.state == _SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)
         self._replication.attachments.acknowledge(
             channel.replica,

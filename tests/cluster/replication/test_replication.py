@@ -11,6 +11,7 @@ from starling.protocol.history import Offer
 from starling.protocol.position import Position
 from starling.protocol.psync import Continue, FullResync
 from starling.protocol.resp.primitives import encode_command
+from tests.support.stream import take_stream
 
 SET = encode_command([b"SET", b"k", b"v"])
 SELECT_0 = encode_command([b"SELECT", b"0"])
@@ -31,7 +32,7 @@ def test_there_is_no_stream_until_a_replica_connects() -> None:
     replication = primary()
     replication.feed(SET)
     assert not replication.feeds_anyone()
-    assert (replication.offset, b"".join(replication.take_outgoing())) == (0, b"")
+    assert (replication.offset, take_stream(replication)) == (0, b"")
 
 
 def test_the_first_replica_starts_a_history_with_a_new_id() -> None:
@@ -50,11 +51,11 @@ def test_select_precedes_the_first_write_and_each_database_change() -> None:
     replication.feed(SET)
     replication.feed(SET, 3)
     expected = SELECT_0 + SET + SET + encode_command([b"SELECT", b"3"]) + SET
-    assert b"".join(replication.take_outgoing()) == expected
+    assert take_stream(replication) == expected
     assert replication.offset == len(expected)
     replication.full_sync_started()
     replication.feed(SET, 3)
-    assert b"".join(replication.take_outgoing()) == encode_command([b"SELECT", b"3"]) + SET
+    assert take_stream(replication) == encode_command([b"SELECT", b"3"]) + SET
 
 
 def test_database_is_the_one_that_the_stream_selected() -> None:
@@ -74,7 +75,7 @@ def test_on_outgoing_is_called_once_per_batch() -> None:
     replication.feed(SET)
     replication.feed(SET)
     assert len(calls) == 1
-    replication.take_outgoing()
+    replication.flush_outgoing()
     replication.feed(SET)
     assert len(calls) == 2
 
@@ -83,7 +84,7 @@ def test_an_offset_within_the_backlog_gets_a_partial_resync() -> None:
     replication = primary()
     replica = attached(replication)
     replication.feed(SET)
-    replication.take_outgoing()
+    replication.flush_outgoing()
     answer, line = replication.answer_psync(replica, replication.id.upper(), 1)
     assert answer == Continue(replication.id)
     assert line.startswith("Partial resynchronization request from 10.0.0.2:6380 accepted.")
@@ -99,7 +100,7 @@ def test_an_unknown_id_or_offset_gets_a_full_sync() -> None:
     replication = primary()
     replica = attached(replication)
     replication.feed(SET)
-    replication.take_outgoing()
+    replication.flush_outgoing()
     full = FullResync(replication.id, replication.offset)
     for requested_id, offset in (
         ("?", -1),
@@ -117,7 +118,7 @@ def test_other_replicas_can_resume_from_a_promoted_one_up_to_its_offset() -> Non
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
     replication.feed_verbatim(SET)
-    replication.take_outgoing()
+    replication.flush_outgoing()
     replication.promote(2000)
     end = 500 + len(SET)
     assert (replication.id2, replication.offset2) == ("a" * 40, end + 1)
@@ -154,7 +155,7 @@ def test_a_replica_forwards_the_stream_with_the_same_offsets() -> None:
     replication.adopt("a" * 40, 500)
     sub_replica = attached(replication)
     replication.feed_verbatim(SET)
-    assert b"".join(replication.take_outgoing()) == SET
+    assert take_stream(replication) == SET
     assert replication.offset == 500 + len(SET)
     assert replication.answer_psync(sub_replica, "a" * 40, 501)[0] == Continue("a" * 40)
 
@@ -174,19 +175,19 @@ def test_replicas_are_pinged_periodically() -> None:
     replication.tick(10_000)
     attached(replication)
     replication.tick(19_900)
-    assert b"".join(replication.take_outgoing()) == b""  # the period does not restart when a replica connects
+    assert take_stream(replication) == b""  # the period does not restart when a replica connects
     replication.tick(20_000)
     replication.tick(20_100)
-    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
+    assert take_stream(replication) == encode_command([b"PING"])
     replication.tick(30_000)
-    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
+    assert take_stream(replication) == encode_command([b"PING"])
     # During a manual failover, a PING would move the offset that the replica must reach.
     replication.offset_frozen = True
     replication.tick(40_000)
-    assert b"".join(replication.take_outgoing()) == b""
+    assert take_stream(replication) == b""
     replication.offset_frozen = False
     replication.tick(40_100)
-    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
+    assert take_stream(replication) == encode_command([b"PING"])
 
 
 def test_the_backlog_is_freed_after_repl_backlog_ttl() -> None:
@@ -237,7 +238,7 @@ def test_a_former_primary_learns_where_it_diverged_and_what_it_discards() -> Non
     diverged_at = old.offset
     old.feed(encode_command([b"SET", b"k", b"2"]))
     old.feed(encode_command([b"PING"]))
-    old.take_outgoing()
+    old.flush_outgoing()
     new.replicate_from("h", 1, 0)
     new.promote(0)
     for node_id, expected in (("", -1), ("a" * 40, diverged_at)):
@@ -265,6 +266,6 @@ def test_continue_includes_the_primarys_offset_for_a_cluster_replica() -> None:
     replication = primary()
     attached(replication)
     replication.feed(SET)
-    replication.take_outgoing()
+    replication.flush_outgoing()
     known, end = Replica(2, "10.0.0.3", supports_psync2=True, node_id="f" * 40), replication.offset
     assert replication.answer_psync(known, replication.id, end - 4)[0] == Continue(replication.id, end)

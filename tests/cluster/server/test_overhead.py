@@ -26,7 +26,7 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: 
         replica.state, replica.next_offset = ONLINE, replication.offset + 1
     for _ in range(4):
         replication.feed_verbatim(b"x" * 10_000)
-        replication.take_outgoing()
+        replication.flush_outgoing()
     found = Overhead(local.server)
     assert (found.backlog, found.replicas) == (SIZE_BYTES, 40_000 - SIZE_BYTES + 100)
     assert local.server.waiting_bytes() == found.replicas + found.replicas // BLOCK_OVERHEAD_SHARE

@@ -9,6 +9,7 @@ from starling.protocol.data_state import DataEvent
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.support.local import Local
+from tests.support.stream import take_stream
 
 DISABLED = b"ERR This instance has cluster support disabled"
 
@@ -107,7 +108,7 @@ def test_wait_waits_for_the_acknowledgement(local: Local) -> None:
     replica, replies = with_replica(local), finished(local)
     local.session.write_offset = 10
     assert local.call("WAIT", "1", "0") is LATER
-    assert local.replication.take_outgoing() == [encode_command([b"REPLCONF", b"GETACK", b"*"])]
+    assert take_stream(local.replication) == encode_command([b"REPLCONF", b"GETACK", b"*"])
     local.replication.attachments.acknowledge(replica, 9, local.now_ms)
     assert replies == []
     local.replication.attachments.acknowledge(replica, 10, local.now_ms)

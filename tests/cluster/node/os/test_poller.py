@@ -93,7 +93,7 @@ def test_a_new_connection_uses_the_current_keepalive_setting(world: OsWorld) -> 
     world.keepalive_s = 7
     with socket.create_connection(("127.0.0.1", port)):
         run_until(world, lambda: end.link is not None)
-        (descriptor,) = world._poller.links
+        descriptor = world._poller.links.index(end.link)
         with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
             idle = getattr(socket, "TCP_KEEPIDLE", None) or socket.TCP_KEEPALIVE
             assert accepted.getsockopt(socket.IPPROTO_TCP, idle) == 7

@@ -16,18 +16,22 @@ from starling.cluster.node.os.readiness import (
 from starling.cluster.node.os.transmit import Readiness
 
 
+def ready(readiness, timeout_ms):
+    return [(readiness.descriptor(at), readiness.events(at)) for at in range(readiness.wait(timeout_ms))]
+
+
 @pytest.mark.parametrize("create", [new_poll_set, SelectorPollSet])
 def test_each_ready_socket_is_reported_once_with_the_watched_events(create):
     one, other = socket.socketpair()
     with one, other, closing(create()) as poll_set:
         descriptor, readiness = one.fileno(), Readiness(poll_set)
-        assert readiness.wait(0) == []
+        assert ready(readiness, 0) == []
         poll_set.register(descriptor, READING)
-        assert readiness.wait(0) == []
+        assert ready(readiness, 0) == []
         other.send(b"x")
-        assert readiness.wait(30_000) == [(descriptor, READING)]
+        assert ready(readiness, 30_000) == [(descriptor, READING)]
         for events in (READING, WRITING, READING | WRITING):
             poll_set.modify(descriptor, events)
-            assert readiness.wait(0) == [(descriptor, events)]
+            assert ready(readiness, 0) == [(descriptor, events)]
         poll_set.unregister(descriptor)
-        assert readiness.wait(0) == []
+        assert ready(readiness, 0) == []
