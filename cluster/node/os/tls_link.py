@@ -80,6 +80,9 @@ class TlsLink(SocketLink):
         if self._has_peer_closed:
             self._poller.loop.call_soon(self._close_unless_paused)
 
+    def is_closing(self) -> bool:
+        return self._has_peer_closed or SocketLink.is_closing(self)
+
     def _received(self, data: bytes) -> None:
         if self._is_ending:
             if not data:

@@ -198,8 +198,8 @@ def handler(request):
 
 @pytest.fixture(params=RIGS)
 def peer(request, handler):
-    if "is_closing" in request.node.name and request.param in ("tunnel", "tls-close-notify"):
-        request.applymarker(pytest.mark.xfail(reason="It ignores END and close_notify.", strict=False))
+    if "is_closing" in request.node.name and request.param == "tunnel":
+        request.applymarker(pytest.mark.xfail(reason="It ignores END.", strict=False))
     rig = RIGS[request.param](handler, request.getfixturevalue)
     rig.until(lambda: handler.link is not None)
     rig.settle()
