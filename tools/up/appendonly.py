@@ -7,9 +7,11 @@ previous setting, so it starts the node with that, and switches it while it runs
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
-from starling.tools.admin.client import Client
+from starling.tools.admin.client import AdminError, Client, show
+from starling.tools.admin.common.waiting import wait_until
 
 _SAVE_TIMEOUT_S = 3600.0
 _AOF_FIELD = re.compile(rb"starling-aof.{1,2}(on|off|outdated) ", re.DOTALL)
@@ -37,3 +39,16 @@ def switch(client: Client, wanted: str) -> None:
     client.call("CONFIG", "SET", "appendonly", "yes")
     client.call("SAVE", timeout_s=_SAVE_TIMEOUT_S)
     client.call("CONFIG", "SET", "appendonly", wanted)
+
+
+def wait_for_first_aof(client: Client, report: Callable[[str], None] | None) -> None:
+    """Waits for the first rewrite, until which a crash loses all new writes. Raises AdminError."""
+
+    def missing() -> str:
+        info = client.text("INFO", "persistence")
+        if "aof_last_bgrewrite_status:err" in info:
+            raise AdminError(f"{show(client.address)} cannot write its AOF; see its log")
+        is_writing = "aof_rewrite_in_progress:1" in info or "aof_rewrite_scheduled:1" in info
+        return f"{show(client.address)} is writing it" if is_writing else ""
+
+    wait_until("the first AOF", missing, _SAVE_TIMEOUT_S, report)

@@ -293,6 +293,8 @@ class LocalCluster:
                 if options:
                     wanted = self._explicit["appendonly"].lower()
                     when_loaded(partial(appendonly.switch, self.client(node_dir), wanted), self._report)
+                    if wanted == "yes":
+                        appendonly.wait_for_first_aof(self.client(node_dir), self._report)
             except AdminError as error:
                 failures[node_dir] = error
         if serving := [node_dir for node_dir in interim if node_dir not in failures]:

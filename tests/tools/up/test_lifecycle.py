@@ -183,6 +183,18 @@ def test_the_previous_setting_decides_if_the_files_do_not_show_which_is_newer(
     assert call(port, "GET", KEY) == b"2"
 
 
+def test_a_first_aof_that_cannot_be_written_is_reported(tmp_path: Path, run: Run) -> None:
+    folder, port = tmp_path / "c", free_port(3)
+    up = ("up", "--detach", "--dir", folder)
+    run(*up, "--port", port, "--replicas", 0, "--option", "appendonly=no", "--option", "save=3600 1")
+    run("down", "--dir", folder)
+    # The rewrite fails at its last step, and the snapshot does not describe this older AOF directory.
+    obstacle = folder / str(port) / "appendonlydir" / "appendonly.aof.manifest.tmp"
+    obstacle.mkdir(parents=True)
+    os.utime(obstacle, (1, 1))
+    assert f"{port} cannot write its AOF" in run(*up, "--option", "appendonly=yes", code=1)
+
+
 def test_exported_secrets_are_kept_and_a_ready_cluster_accepts_acknowledged_writes(
     tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
