@@ -214,3 +214,25 @@ def test_a_shard_whose_copies_are_all_damaged_returns_by_itself():
     shard.written.pop()
     start_all(shard.hosts)
     shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("kind", ["cluster", "standalone"])
+def test_naming_the_same_primary_again_does_not_interrupt_catching_up(monkeypatch, kind):
+    cluster = Shard(1) if kind == "cluster" else standalone(2, repl_diskless_sync_delay="0")[0]
+    primary, replica = cluster.hosts
+    if kind == "standalone":
+        replica.call("REPLICAOF", primary.host, str(PORT))
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    replica.world.pause()
+    primary.call("CLIENT", "KILL", "TYPE", "replica")
+    throttle(monkeypatch, primary, replica)
+    write_300_kb(primary)
+    replica.world.resume()
+    cluster.until(lambda: replica.node.replication.is_catching_up, 10_000)
+    links = [*primary.node.replication.replicas]
+    if kind == "cluster":
+        assert replica.call("CLUSTER", "REPLICATE", primary.node.core.me.node_id) == b"OK"
+    else:
+        assert replica.call("REPLICAOF", primary.host, str(PORT)).startswith(b"OK Already")
+    cluster.until(lambda: not replica.node.replication.is_stale, 30_000)
+    assert [*map(id, primary.node.replication.replicas)] == [*map(id, links)]
