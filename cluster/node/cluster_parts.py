@@ -135,7 +135,7 @@ class ClusterParts:
                 "computed by adding 10000 to the Redis port, exceeds 65535."
             )
         self._server.buffers.bus_link_bytes = bus.unsent_bytes
-        bus.sendbuf_limit = options.cluster_link_sendbuf_limit
+        bus.set_sendbuf_limit(options.cluster_link_sendbuf_limit)
         bus.set_secrets(options.cluster_secret, by_tls=options.tls_cluster)
         try:
             bus.open(options.bind, self.bus_port)

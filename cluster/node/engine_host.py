@@ -174,14 +174,7 @@ class NodeEngineHost:
         )
 
     def cancel_background_save(self) -> str:
-        rdb = self._node.persistence.rdb
-        if rdb.is_saving:
-            rdb.stop()
-            return "Background saving cancelled"
-        if rdb.is_scheduled:
-            rdb.is_scheduled = False
-            return "Scheduled background saving cancelled"
-        return "ERR Background saving is currently not in progress or scheduled"
+        return self._node.persistence.rdb.cancel_bgsave()
 
     def all_flushed(self, *, from_stream: bool) -> None:
         self._node.persistence.rdb.flushed(saves_now=not from_stream)

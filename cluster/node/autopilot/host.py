@@ -84,7 +84,7 @@ class AutopilotHost:
         self._server.drop_all_keys()
         self._data_set.discard()
         if self._server.options.appendonly:
-            self._aof_rewriter.is_scheduled = True  # Only a rewrite frees the disk space.
+            self._aof_rewriter.schedule()  # Only a rewrite frees the disk space.
 
     def tick(self) -> None:
         """Measures the node and passes its status to the core. Called by the cron."""

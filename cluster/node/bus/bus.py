@@ -164,6 +164,9 @@ class Bus:
                 self.keyring.identity = identity_of(node_id)
                 self.reauthenticate()
 
+    def set_sendbuf_limit(self, limit_bytes: int) -> None:
+        self.sendbuf_limit = limit_bytes
+
     def set_secrets(self, secret_texts: tuple[str, ...], *, by_tls: bool) -> None:
         """Sets the cluster secrets. The first is used for sending, and peers may use any of them. With no
         secrets, only peers without a secret are accepted. With `by_tls`, peers must connect over TLS and

@@ -120,7 +120,7 @@ class ConfigChanges:
             cluster.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
             cluster.standalone.reauthenticate()
         if name == "cluster-link-sendbuf-limit" and cluster is not None:
-            cluster.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
+            cluster.bus.set_sendbuf_limit(host.options.cluster_link_sendbuf_limit)
         if cluster is not None and host.options.bus_port() != cluster.bus_port:
             # The bus keeps the port that peers know. Pinning cluster-port lets CONFIG REWRITE preserve it
             # across a restart too.

@@ -43,9 +43,8 @@ class NodeInfo:
         if self.cluster is not None:
             self.cluster.migrations.reset_statistics()
             self.cluster.standalone.reset_statistics()
-        files = self.persistence
-        files.aof.delayed_syncs = self.errors.count = 0
-        files.rdb.saves = files.aof_rewriter.count = files.aof_rewriter.failures = 0
+        self.persistence.reset_statistics()
+        self.errors.count = 0
 
     def socket_state(self, session: Session) -> SocketState:
         connection = self.clients.of(session)

@@ -219,6 +219,9 @@ class AofRewriter:
 
     # BGREWRITEAOF
 
+    def schedule(self) -> None:
+        self.is_scheduled = True
+
     def request_rewrite(self, *, is_nested: bool = False) -> str:
         """Implements BGREWRITEAOF and returns the reply text; an error starts with "ERR". Inside a
         transaction (`is_nested`), the rewrite is only scheduled, so that it cannot capture a partial result.

@@ -134,7 +134,7 @@ class DataSet:
                 # The AOF may have been turned off because the disk is full, and the node must still start.
                 self.log("warning", f"Can't replace the AOF yet: {failure}")
                 self.aof.wait_for_base()
-                self.aof_rewriter.is_scheduled = True
+                self.aof_rewriter.schedule()
                 return
             folder.write_rewritten(manifest)
             folder.replaced(manifest)
@@ -184,7 +184,7 @@ class DataSet:
         if options.save:
             if files.has_snapshot and not files.snapshot.is_empty:
                 self._keep_snapshot()  # The operator may have meant to return to it.
-            self.rdb.is_scheduled = True
+            self.rdb.schedule()
 
     def _keep_snapshot(self) -> None:
         files, name = self.world.files, self.server.options.dbfilename

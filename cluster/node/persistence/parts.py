@@ -42,6 +42,9 @@ class Persistence:
         )
         self.archiver = DataArchiver(world, log, server, engine, self.rdb, self.aof, self.aof_rewriter)
 
+    def reset_statistics(self) -> None:
+        self.aof.delayed_syncs = self.rdb.saves = self.aof_rewriter.count = self.aof_rewriter.failures = 0
+
 
 def _rdb_aux(server: Server, engine: Engine) -> dict[bytes, bytes]:
     """Returns the replication fields for an RDB file.

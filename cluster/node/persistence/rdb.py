@@ -360,6 +360,18 @@ class RdbPersistence:
         self._world.files.rename(temporary, name, durable=False)
         self._world.in_background(partial(self._world.files.sync_folder, "."), synced)
 
+    def schedule(self) -> None:
+        self.is_scheduled = True
+
+    def cancel_bgsave(self) -> str:
+        if self.is_saving:
+            self.stop()
+            return "Background saving cancelled"
+        if self.is_scheduled:
+            self.is_scheduled = False
+            return "Scheduled background saving cancelled"
+        return "ERR Background saving is currently not in progress or scheduled"
+
     def request_bgsave(self, *, may_wait: bool, is_nested: bool) -> str:
         """Implements BGSAVE and returns the reply text; an error starts with "ERR". `may_wait` is the
         SCHEDULE option. Inside a transaction (`is_nested`), the save is only scheduled, so that it cannot

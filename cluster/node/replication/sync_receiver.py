@@ -334,7 +334,8 @@ class SocketReceiver:
         finish_rdb(host.server, host.log, self._loader)
         host.persistence.rdb.stop()
         # The RDB file has the old data, and without writes no save point would ever replace it.
-        host.persistence.rdb.is_scheduled |= _relies_on_rdb(host.options)
+        if _relies_on_rdb(host.options):
+            host.persistence.rdb.schedule()
         self._done(self._loader.aux, None)
 
 
