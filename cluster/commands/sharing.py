@@ -8,6 +8,7 @@ from typing import Final
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import WaitReason
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 NESTED: Final = (
@@ -18,10 +19,6 @@ _UNBLOCKED: Final = ErrorReply(
 )
 
 
-class UnsharedChanges(list[Plan]):
-    """The changes that a running transaction has made on this node. EXEC shares them before it replies."""
-
-
 def await_agreement(ctx: Context, submit: Callable[[Callable[[Reply], None]], None]) -> Reply:
     """Blocks the client until `submit` calls its argument with the reply. A client that disconnects meanwhile
     does not withdraw its change.
@@ -29,7 +26,7 @@ def await_agreement(ctx: Context, submit: Callable[[Callable[[Reply], None]], No
     server, session = ctx.server, ctx.session
     answers: list[Reply] = []
     waiter = Waiter(
-        session, ctx.db.index, (), lambda: answers[0] if answers else _UNBLOCKED, outlasts_demotion=True
+        session, ctx.db.index, (), lambda: answers[0] if answers else _UNBLOCKED, reason=WaitReason.PEERS
     )
 
     def done(reply: Reply) -> None:
@@ -72,8 +69,7 @@ def share_afterwards(ctx: Context, plans: list[Plan], reply: Reply) -> Reply:
     session = ctx.session
     if ctx.server.runner.is_nested():
         if session.queue is not None:
-            earlier = session.waiting if isinstance(session.waiting, UnsharedChanges) else []
-            session.waiting = UnsharedChanges((*earlier, *plans))
+            session.unshared_changes = [*(session.unshared_changes or ()), *plans]
         return reply
 
     def plan_all(draft: Draft) -> None:

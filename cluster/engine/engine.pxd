@@ -57,7 +57,7 @@ cdef class Engine:
     cdef object _enqueue(self, Session session, list argv)
     @cython.locals(slot=cython.int)
     cpdef bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
-    cpdef _forget_client(self, Session session)
+    cpdef cancel_wait(self, Session session)
     cpdef apply(self, list argv)
     cpdef object _serve_checked(self, Session session, list argv)
     @cython.locals(entry=CommandEntry, user=User, began_ns=cython.longlong, spent_ns=cython.longlong)

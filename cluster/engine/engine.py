@@ -43,6 +43,7 @@ from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import command_bytes
@@ -95,7 +96,7 @@ class Engine:
         self._cron = EngineCron(
             server, self._eviction, propagation, self._unblocker, self.script_calls, self.retry_postponed
         )
-        self._sessions = sessions = Sessions(server, self._applier.session, self._forget_client)
+        self._sessions = sessions = Sessions(server, self._applier.session, self.cancel_wait)
 
         # The delegated methods are bound directly, so that delegation costs no extra call.
         self.open_primary, self.close_primary = sessions.open_primary, sessions.close_primary
@@ -368,16 +369,15 @@ class Engine:
         is_ack = session.kind is _REPLICA and found.name == "replconf"
         if scripting.is_suspended and not (scripting.is_busy or is_sentinel or is_ack):
             # Redis would not read the request until the script ends or becomes busy.
-            self._postponed[session] = session.context.argv = argv
-            return LATER
+            return self._postpone(session, argv, WaitReason.SCRIPT)
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
         router, checks = session.origin.router, CHECKS if session.origin.stream is None else STREAM_CHECKS
         for check in SENTINEL_CHECKS if is_sentinel else checks if router is None else ENTRY_CHECKS:
             error = check(self._server, request)
             if error is LATER:
-                self._postponed[session] = session.waiting = session.context.argv = argv
-                return LATER
+                is_paused = router is None and self._server.paused(writes=True)
+                return self._postpone(session, argv, WaitReason.PAUSE if is_paused else WaitReason.NODE)
             if type(error) is ErrorReply:
                 return self._reject(session, found, error)
         if queued and (self._slot_stats.is_enabled or not self._server.is_sharded):
@@ -416,6 +416,11 @@ class Engine:
 
     # Postponed requests
 
+    def _postpone(self, session: Session, argv: list[bytes], reason: WaitReason) -> Reply:
+        self._postponed[session] = session.context.argv = argv
+        session.waiting = Wait(reason)
+        return LATER
+
     def retry_postponed(self) -> None:
         """Retries the requests that were postponed by a client pause, a running MIGRATE, a long script or a
         wait for replicas. A request whose obstacle remains is postponed again.
@@ -424,10 +429,14 @@ class Engine:
             self.retry_soon()
             return
         postponed, self._postponed = self._postponed, {}
-        for session, argv in postponed.items():
+        for session in postponed:
             session.waiting = None
-            reply = self.serve(session, argv)
-            if reply is not LATER:
+        for session, argv in postponed.items():
+            # An earlier one of these requests may have killed this client.
+            reply = NO_REPLY if session.close_after_reply else self.serve(session, argv)
+            if reply is LATER:
+                session.connection.wait_changed()
+            else:
                 session.finish(reply)
 
     def retry_soon(self) -> None:
@@ -435,7 +444,8 @@ class Engine:
         if self._postponed:
             self._server.host.soon(self.retry_postponed)
 
-    def _forget_client(self, session: Session) -> None:
+    def cancel_wait(self, session: Session) -> None:
+        """Drops a client's blocked or postponed request, if it has one."""
         if session.waiting is not None:
             self._unblocker.forget(session)
         self._postponed.pop(session, None)

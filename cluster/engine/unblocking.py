@@ -14,6 +14,7 @@ from starling.cluster.engine.routed import mark_rejection
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import WaitReason
 from starling.cluster.session.watches import DbKey
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
@@ -66,7 +67,7 @@ class Unblocker:
         session = waiter.session
         if session.close_after_reply:
             return  # It would pop an element that nobody receives.
-        if self._server.host.is_closing(session):
+        if session.connection.is_closing():
             session.close()
             return
         refusal = self._check_again(waiter)
@@ -150,8 +151,8 @@ class Unblocker:
         client that has sent CLIENT CAPA REDIRECT gets the primary's address instead.
         """
         for waiter in self._waiters:
-            if waiter.outlasts_demotion:
-                continue
+            if waiter.reason not in (WaitReason.KEYS, WaitReason.REPLICAS):
+                continue  # A shared change goes on, and the demotion is a step of SHUTDOWN FAILOVER.
             redirect = redirect_error(self._server, waiter.session)
             if waiter.session.origin.stream is not None:
                 redirect = waiter.session.rejection = CLUSTER_DOWN  # Its entry node resends the request.

@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.core.data.count cimport Count
-from starling.cluster.engine.held_replies cimport AckRequirement
+from starling.cluster.engine.ack_requirement cimport AckRequirement
 from starling.cluster.engine.replica_progress cimport Progress, ReplicaProgress
 from starling.cluster.replication.primary cimport Replica
 from starling.cluster.replication.replication cimport Replication

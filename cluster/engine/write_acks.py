@@ -44,7 +44,7 @@ from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.engine.held_replies import AckRequirement
+from starling.cluster.engine.ack_requirement import AckRequirement
 from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
 from starling.cluster.replication.primary import Replica

@@ -285,9 +285,5 @@ class NodeEngineHost:
     def socket_state(self, session: Session) -> SocketState:
         return self._node.info.socket_state(session)
 
-    def is_closing(self, session: Session) -> bool:
-        connection = self._node.clients.of(session)
-        return connection is not None and connection.is_closing()
-
     def info_fields(self, section: str) -> dict[str, str | int]:
         return self._node.info.fields(section)

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable
-
-from starling.cluster.session.unread_input import UnreadInput
+from typing import Protocol
 
 ALLOWANCE_BYTES_MIN = 32 << 20
 """The default output limit of one subscriber."""
@@ -28,31 +27,38 @@ def with_slack(size_bytes: int, maxmemory: int) -> int:
     return size_bytes + min(size_bytes, allowance_bytes(maxmemory)) // SLACK_SHARE
 
 
+class ClientBuffers(Protocol):
+    def queued_bytes(self) -> int:
+        """Returns the memory of the requests that wait, and of what is in transit to or from other shards."""
+
+    def unread_output_bytes(self) -> int:
+        """Returns the memory of the output that the client has not read, without stored values."""
+
+
 class Buffers:
     """The functions that measure buffers of the node's I/O layer, which sets them."""
 
     def __init__(self) -> None:
         self.bus_link_bytes: Callable[[], int] = lambda: 0
         self.write_ack_bytes: Callable[[], int] = lambda: 0
-        self.routed_bytes: Callable[[], int] = lambda: 0
-        self.slow_clients: dict[int, Callable[[], int]] = {}
-        """By client ID. Only clients with unread output are listed, so that idle ones cost no time."""
+        self.tunnel_bytes: Callable[[], int] = lambda: 0
+        self.clients: dict[int, ClientBuffers] = {}
+        """By client ID. Only clients with large buffers are listed, so that idle ones cost no time."""
         self.messages: Counter[tuple[int, int]] = Counter()
         """How many subscribers have yet to read each large message, by its id() and size."""
-        self.unread_input: dict[int, UnreadInput] = {}
-        """The long pipelines behind blocking commands, by client ID."""
 
-    def output_bytes(self) -> int:
-        """Returns the memory of the output that clients have not read."""
-        if not self.slow_clients and not self.messages:
-            return 0
-        total = 0
-        for client_id, measure in list(self.slow_clients.items()):
-            size = measure()
-            total += size
-            if not size:
-                del self.slow_clients[client_id]
-        return total + self.message_bytes()
+    def client_bytes(self) -> tuple[int, int]:
+        """Returns the totals of both measures of ClientBuffers."""
+        if not self.clients and not self.messages:
+            return 0, 0
+        queued_total = output_total = 0
+        for client_id, client in list(self.clients.items()):
+            queued, output = client.queued_bytes(), client.unread_output_bytes()
+            queued_total += queued
+            output_total += output
+            if not (queued or output):
+                del self.clients[client_id]
+        return queued_total, output_total + self.message_bytes()
 
     def message_bytes(self) -> int:
         """Returns the size of the unread large messages, as of the last measurement of each client."""

@@ -55,7 +55,7 @@ def describe_all(ctx: Context, sessions: list[Session]) -> bytes:
 def _write_line(ctx: Context, out: InfoText, session: Session, now_ms: int) -> None:
     name, lib_name, lib_version = session.name, session.lib_name, session.lib_version
     created_ms = session.created_ms
-    unserved, unsent = session.buffers()
+    unserved, unsent = session.connection.input_bytes(), session.connection.output_bytes()
     descriptor, writes, is_reading = ctx.server.host.socket_state(session)[:3]
     is_served = session is ctx.session or session.waiting is not None
     argv_bytes = sum(map(len, session.context.argv)) if is_served else 0

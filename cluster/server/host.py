@@ -242,8 +242,5 @@ class Host(Protocol):
 
     def socket_state(self, session: Session) -> SocketState: ...
 
-    def is_closing(self, session: Session) -> bool:
-        """Returns whether the client has gone or is being disconnected. Its session is closed only later."""
-
     def info_fields(self, section: str) -> dict[str, str | int]:
         """Returns a new dict of an INFO section's fields from the I/O layer, such as RDB status."""

@@ -535,12 +535,10 @@ class Server:
         Nothing limits the clients' total by default, so beyond an allowance it counts, as in Redis.
         """
         replication, buffers = self.replication, self.buffers
-        clients = buffers.output_bytes() + self.tracking.size_bytes()
-        queued = self.bus_bytes() + buffers.write_ack_bytes()
-        for unread in buffers.unread_input.values():
-            queued += unread.size_bytes
-        queued += min(clients, allowance_bytes(self.options.maxmemory))
-        queued = with_slack(queued, self.options.maxmemory) + buffers.routed_bytes()
+        requests, output = buffers.client_bytes()
+        queued = self.bus_bytes() + buffers.write_ack_bytes() + buffers.tunnel_bytes()
+        queued += min(output + self.tracking.size_bytes(), allowance_bytes(self.options.maxmemory))
+        queued = with_slack(queued, self.options.maxmemory) + requests
         stream = replication.surplus_bytes() + replication.sync_buffer_bytes
         return stream + stream // BLOCK_OVERHEAD_SHARE + queued + self.aof_buffer.memory_bytes()
 
@@ -562,10 +560,10 @@ class Server:
         )
         for session in self.sessions.values():
             if session.kind is not Kind.REPLICA:
-                unserved, unsent = session.buffers()
+                total += session.connection.input_bytes() + session.queued_bytes
                 # A long reply refers to stored values, which are counted already.
-                measure = self.buffers.slow_clients.get(session.id)
-                total += unserved + (unsent if measure is None else measure()) + session.queued_bytes
+                listed = self.buffers.clients.get(session.id) if session.origin.router is None else None
+                total += session.connection.output_bytes() if listed is None else listed.unread_output_bytes()
         return total + self.buffers.message_bytes() + self.scripting.scripts.text_bytes
 
     def propagates(self) -> bool:

@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Any
 
 from starling.cluster.session.acl.user import User
+from starling.cluster.session.waits import Wait
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN
 from starling.protocol.resp.types import NO_REPLY, Reply
 
@@ -49,8 +50,30 @@ def _do_nothing() -> None:
     """The no-op `close` callback of a session whose connection is already gone."""
 
 
-def _no_buffers() -> tuple[int, int]:
-    return 0, 0
+class Connection:
+    """What a session needs of its connection. This base class stands in where there is none."""
+
+    def finish(self, reply: Reply) -> None:
+        """Sends the reply to the request that waited, and goes on with the next ones."""
+
+    def wait_changed(self) -> None:
+        """Called when the current request waits, or has been retried and waits again."""
+
+    def input_bytes(self) -> int:
+        return 0
+
+    def output_bytes(self) -> int:
+        return 0
+
+    def socket_state(self) -> Any:
+        """Returns the link's SocketState, or None."""
+
+    def is_closing(self) -> bool:
+        """Returns whether either side has ended the connection, even if that has not been read yet."""
+        return False
+
+
+_NO_CONNECTION = Connection()
 
 
 @dataclass(slots=True)
@@ -91,9 +114,9 @@ class Session:
     - `has_deferred_pushes` is true if invalidations or Pub/Sub messages must be sent before the next request
       is served.
     - `follows_redirects` is set by CLIENT CAPA REDIRECT.
-    - `waiting` is set while the request is blocked on a key or postponed by a pause or a MIGRATE.
+    - `waiting` says why the current request has no reply yet, unless it is a script that still runs.
+    - `unshared_changes` are those that the running transaction has made on this node, for EXEC to share.
     - `slot` is the hash slot of the current request in cluster mode, or negative if it has none.
-    - `buffers()` returns the sizes of the client's input and output buffers.
     - `rejection` is the latest error that refused a request instead of executing it, and so reveals no data.
     - `restricted_user` is the client's ACL user, or None if that user may do everything.
     """
@@ -102,10 +125,10 @@ class Session:
         "address",
         "asking",
         "authenticated",
-        "buffers",
         "channels",
         "close",
         "close_after_reply",
+        "connection",
         "context",
         "created_ms",
         "database",
@@ -125,7 +148,6 @@ class Session:
         "name",
         "no_evict",
         "no_touch",
-        "on_finish",
         "origin",
         "patterns",
         "protocol",
@@ -142,6 +164,7 @@ class Session:
         "skips_next",
         "slot",
         "tracking",
+        "unshared_changes",
         "user",
         "waiting",
         "watch_broken",
@@ -196,15 +219,15 @@ class Session:
         self.tracking: TrackingMode | None = None
         self.has_deferred_pushes = False
         self.follows_redirects = False
-        self.waiting: object | None = None
+        self.waiting: Wait | None = None
+        self.unshared_changes: list[Any] | None = None
         self.close_after_reply = False
         self.last_command = "NULL"
         self.last_interaction_ms = 0
         self.write_offset = self.queued_bytes = 0
         self.rejection: Reply = None
         self.origin = PLAIN_ORIGIN
-        self.buffers: Callable[[], tuple[int, int]] = _no_buffers
-        self.on_finish: Callable[[Reply], None] = _ignore
+        self.connection = _NO_CONNECTION
         self.channels: set[bytes] = set()
         self.patterns: set[bytes] = set()
         self.shard_channels: set[bytes] = set()
@@ -231,9 +254,11 @@ class Session:
 
     def detach(self) -> None:
         """Drops the references to a closed connection. Replies that arrive later are discarded."""
-        self.deliver = self.on_finish = _ignore
+        self.deliver = _ignore
         self.close = _do_nothing
-        self.buffers = _no_buffers
+        self.connection = _NO_CONNECTION
+        if self.origin.router is not None:
+            self.origin = self.origin._replace(router=None)
         self.context = None
 
     def finish(self, reply: Reply) -> None:
@@ -244,7 +269,7 @@ class Session:
         if self.skips_late:
             self.skips_late = False
             reply = NO_REPLY
-        self.on_finish(reply)
+        self.connection.finish(reply)
 
     def enqueue(self, argv: list[bytes]) -> None:
         """Queues a command for EXEC, unless the transaction is already certain to fail."""
@@ -259,7 +284,7 @@ class Session:
         """Estimates the client's memory use: its buffers, current request, MULTI queue, subscriptions and
         watched keys.
         """
-        unread, unsent = self.buffers()
+        unread, unsent = self.connection.input_bytes(), self.connection.output_bytes()
         total = SESSION_BYTES + unread + unsent + self.queued_bytes
         if self.context is not None:
             for arg in self.context.argv:

@@ -19,6 +19,7 @@ from sortedcontainers import SortedDict
 
 from starling.cluster.session.session import Session
 from starling.cluster.session.sparse_dicts import shrink_sparse
+from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.session.watches import DbKey
 from starling.protocol.resp.types import LATER, Reply
 
@@ -28,7 +29,7 @@ def _never(_key: bytes) -> Reply:
 
 
 @dataclass(eq=False, slots=True)
-class Waiter:
+class Waiter(Wait):
     """A client that is blocked in a command such as BLPOP or WAIT.
 
     The `attempt(key)` callback retries the command when one of `keys` has changed. It returns the reply,
@@ -49,7 +50,7 @@ class Waiter:
     kind: type | None = None
     deadline_ms: int = 0
     wants_new: bool = False
-    outlasts_demotion: bool = False
+    reason: WaitReason = WaitReason.KEYS
     number: int = field(default=0, init=False)
     argv: list[bytes] = field(default_factory=list, init=False)
     asking: bool = field(default=False, init=False)

@@ -81,6 +81,9 @@ class Capability(IntFlag):
     PUBLISH_LOSSES = 1 << 18
     """The node reports the published messages that it drops, and accepts and passes on such reports."""
 
+    ROUTED_CANCEL = 1 << 19
+    """The node cancels a routed request that blocks if the entry node asks it to."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

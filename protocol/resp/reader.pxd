@@ -20,6 +20,8 @@ cdef class RequestReader:
     cdef Py_ssize_t _position, _missing, _bulk_size, _taken
     cdef bint _split
 
+    cpdef Py_ssize_t pending_bytes(self) except -1
+    cpdef bint has_more(self) except -1
     @cython.locals(end=Py_ssize_t, buffered=Py_ssize_t, rest=Py_ssize_t)
     cpdef feed(self, bytes data)
     cdef Py_ssize_t _resume(self, bytes data, Py_ssize_t rest) except -1

@@ -102,12 +102,10 @@ class RequestReader:
         """The current argument if it is large. Only its CRLF then passes through the buffer."""
         self._taken = 0
 
-    @property
     def pending_bytes(self) -> int:
-        """The number of buffered bytes that belong to requests which are not complete yet."""
+        """Returns the number of buffered bytes that belong to requests which are not complete yet."""
         return self._taken + len(self._buffer) - self._position
 
-    @property
     def has_more(self) -> bool:
         """Whether there is buffered input from which next() may return a request."""
         return bool(self._ready or self._buffer)

@@ -20,6 +20,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
+from tests.support.late_replies import LateReplies
 from tests.support.local import NOW_MS, QuietHost
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
@@ -172,7 +173,7 @@ class Client:
         self.got: list[Reply] = []
         self.closed = False
         self.session = self.engine.open("127.0.0.1:5000", "127.0.0.1:6379", self.got.append, self._close)
-        self.session.on_finish = self.got.append
+        self.session.connection = LateReplies(self.got)
 
     def _close(self) -> None:
         self.closed = True

@@ -95,9 +95,6 @@ class QuietHost:
     def socket_state(self, _session: Session) -> SocketState:
         return SocketState()
 
-    def is_closing(self, _session: Session) -> bool:
-        return False
-
     def bus_link_count(self) -> int:
         return 0
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.commands.sharing import UnsharedChanges, share_afterwards
+from starling.cluster.commands.sharing import share_afterwards
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -49,9 +49,9 @@ def _exec(ctx: Context) -> Reply:
         reply = NULL_ARRAY if broken else _run(server, session, queue)
     finally:
         session.forget_transaction()
-    changes = session.waiting
-    if changes is not None and isinstance(changes, UnsharedChanges):
-        session.waiting, ctx.argv = None, argv
+    changes = session.unshared_changes
+    if changes is not None:
+        session.unshared_changes, ctx.argv = None, argv
         return share_afterwards(ctx, changes, reply)
     return reply
 

@@ -14,6 +14,7 @@ from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol import slot_records
@@ -197,7 +198,7 @@ def _wait_for_acks(
 ) -> Reply:
     """Blocks the client until `is_met()` is true or the deadline passes, then replies with `reply()`."""
     server, session = ctx.server, ctx.session
-    waiter = Waiter(session, ctx.db.index, (), reply, deadline_ms=deadline_ms)
+    waiter = Waiter(session, ctx.db.index, (), reply, deadline_ms=deadline_ms, reason=WaitReason.REPLICAS)
     server.waiters.add(waiter)
     server.replication.attachments.waiters.append(
         AckWaiter(is_met, lambda: server.runner.end_wait(waiter), lambda: session.waiting is waiter)

@@ -6,6 +6,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.server.context import Context
 from starling.cluster.server.scripting import busy_error
 from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.version import REDIS_VERSION
@@ -76,7 +77,7 @@ def shutdown(ctx: Context, *args: bytes) -> Reply:
     if not host.is_shutting_down:
         return NO_REPLY
     waiter = Waiter(ctx.session, ctx.db.index, (), lambda: ErrorReply(_SHUTDOWN_FAILED.encode()))
-    waiter.outlasts_demotion = True  # The demotion is a step of SHUTDOWN FAILOVER, not an error.
+    waiter.reason = WaitReason.SHUTDOWN
     ctx.server.waiters.add(waiter)
     host.on_shutdown_aborted(lambda: ctx.server.runner.end_wait(waiter))
     return LATER

@@ -1,78 +1,78 @@
 cimport cython
 
+from starling.cluster.engine.ack_requirement cimport AckRequirement
 from starling.cluster.engine.engine cimport Engine
-from starling.cluster.engine.held_replies cimport HeldReplies
 from starling.cluster.engine.write_acks cimport WriteAcks
-from starling.cluster.node.clients.addresses cimport format_address, is_local
+from starling.cluster.node.clients.account cimport MemoryAccount
+from starling.cluster.node.clients.addresses cimport format_address
 from starling.cluster.node.clients.output_limit cimport OutputLimit, counted_reply_bytes
 from starling.cluster.node.clients.registry cimport Clients
-from starling.cluster.node.clients.traffic cimport Traffic
+from starling.cluster.node.clients.replies cimport ReplyQueue
+from starling.cluster.node.clients.requests cimport RequestQueue
+from starling.cluster.node.clients.router cimport RequestRouter
 from starling.cluster.server.context cimport Context
-from starling.cluster.server.server cimport Server
-from starling.cluster.server.slot_stats cimport SlotStats
-from starling.cluster.session.session cimport Session
-from starling.cluster.session.unread_input cimport UnreadInput
+from starling.cluster.session.session cimport Connection, Session
 from starling.cluster.store.clock cimport Clock
-from starling.protocol.resp.builder cimport ReplyBuilder
-from starling.protocol.resp.large_bulks cimport References, is_large
-from starling.protocol.resp.primitives cimport new_buffer, trimmed
-from starling.protocol.resp.reader cimport RequestReader
-from starling.protocol.resp.writer cimport encode
+from starling.protocol.resp.large_bulks cimport is_large
+from starling.protocol.resp.primitives cimport trimmed
 
-cdef long long HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS
+cdef long long BACKED_UP_BYTES, HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS, UNPARSED_BYTES_PAUSE
+cdef object _REPLICA, _OPEN, _ENDED, _CLOSING
+cdef tuple _READING, _WAITING
 
 
-@cython.final
-cdef class ClientConnection:
-    cdef public Session session
+cdef class ClientConnection(Connection):
+    cdef readonly Session session
+    cdef readonly MemoryAccount account
     cdef public long long last_read_ms
     cdef public object on_closed, pending_stream_bytes
-    cdef Clock _clock
-    cdef Engine _engine
-    cdef RequestReader _reader
-    cdef UnreadInput _unread
-    cdef public object _link
     cdef Clients _clients
-    cdef Traffic _traffic
-    cdef SlotStats _slot_stats
+    cdef readonly RequestQueue _requests
+    cdef ReplyQueue _replies
+    cdef RequestRouter _router
     cdef OutputLimit _output_limit
-    cdef WriteAcks _acks
-    cdef HeldReplies _held
-    cdef bytearray _out
-    cdef References _references
-    cdef list _awaiting_stream
-    cdef Py_ssize_t _awaiting_bytes, _written_bytes
-    cdef object _origin, _shared, _link_write, _link_unsent_bytes
-    cdef bint _is_limited, _was_connected, _waiting, _resumed
-    cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
+    cdef object _state, _origin, _link, _link_write, _timer
+    cdef bint _is_in_turn, _is_yielding, _is_paused, _is_limited
+    cdef long long _began_offset, _timer_ms, _unsent_before_bytes
     cdef object __weakref__
 
-    @cython.locals(context=Context, local_address=tuple)
+    cdef _apply(self, object event)
+    @cython.locals(context=Context, local_address=tuple, session=Session)
     cpdef connected(self, object link)
-    @cython.locals(server=Server)
-    cdef bytes _refusal(self, object link)
-    cdef _update_limits(self)
-    cpdef close(self)
     cpdef received(self, bytes data)
-    cdef _parse_unread(self)
-    cdef _drop_unread(self)
-    @cython.locals(began_ns=cython.longlong, context=Context, out=bytearray)
-    cpdef _process(self)
-    @cython.locals(reply_bytes_max=cython.longlong, is_limited=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
-    cdef _serve_all(self, bytearray out)
-    cdef bytearray _adopt(self, ReplyBuilder reply, bytearray out)
-    @cython.locals(size=Py_ssize_t)
-    cdef _encode(self, object reply, bytearray out, References references)
-    cdef _serve_holding(self, bytearray out)
-    @cython.locals(now_ms=cython.longlong, ends_ms=cython.longlong, was_full=cython.bint)
-    cpdef release(self, bint abort=*)
-    cdef _flush_aof(self)
-    @cython.locals(is_held=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
-    cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1
+    cpdef peer_closed(self)
+    cpdef _free(self)
+    cdef _drop_pending(self)
+    cpdef run(self)
+    @cython.locals(is_last=cython.bint, due_ms=cython.longlong)
+    cdef _run(self)
+    cdef bint _may_serve(self) except -1
+    @cython.locals(clock=Clock, began_ns=cython.longlong, context=Context)
+    cdef _serve_requests(self)
+    @cython.locals(engine=Engine)
+    cdef _serve_until(self, long long ends_ns)
+    cdef _wake_at(self, long long when_ms)
+    cpdef wait_changed(self)
+    cdef _check_cancel(self)
+    @cython.locals(context=Context)
+    cpdef finish(self, object reply)
+    @cython.locals(began_offset=cython.longlong, need=AckRequirement, size=Py_ssize_t, total=Py_ssize_t)
+    cdef _add_reply(self, object reply, list argv)
     cpdef deliver(self, object value)
-    @cython.locals(size=Py_ssize_t)
     cpdef write(self, object data)
-    cdef _write_replies(self, bytearray out, References references, bint is_message=*)
-    cdef _await_stream(self, object data)
-    cpdef unsent_bytes(self)
-    cpdef output_bytes(self)
+    @cython.locals(acks=WriteAcks, now_ms=cython.longlong, was_full=cython.bint)
+    cpdef release(self, bint abort=*)
+    cdef _send_late(self)
+    cdef bint _awaits_stream(self) except -1
+    @cython.locals(size=Py_ssize_t)
+    cpdef send(self)
+    cdef _write_ready(self, bytearray out)
+    @cython.locals(size=Py_ssize_t)
+    cdef _write(self, object data)
+    @cython.locals(may_grow=cython.bint, must_pause=cython.bint)
+    cdef _apply_limits(self)
+    cdef _update_login(self)
+    cpdef Py_ssize_t input_bytes(self) except -1
+    cpdef Py_ssize_t output_bytes(self) except -1
+    cpdef Py_ssize_t unsent_bytes(self) except -1
+    cpdef socket_state(self)

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
+from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.server import Server
@@ -29,10 +30,9 @@ the limit.
 
 class Connection(Protocol):
     session: Session
+    account: MemoryAccount
 
     def abort(self) -> None: ...
-
-    def waiting_reply_bytes(self) -> int: ...
 
 
 class MemoryHost(Protocol):
@@ -95,7 +95,7 @@ class ClientMemory:
     def _count(self, connection: Connection) -> None:
         size = 0
         if connection.session.kind in EVICTABLE_KINDS:
-            if size := connection.waiting_reply_bytes():
+            if size := connection.account.waiting_reply_bytes():
                 self._with_replies.add(connection)
             size += connection.session.memory_bytes()
         self._total_bytes += size - self._counted[connection]

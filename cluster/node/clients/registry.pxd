@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.engine.engine cimport Engine
 from starling.cluster.engine.write_acks cimport WriteAcks
+from starling.cluster.node.clients.addresses cimport is_local
 from starling.cluster.node.clients.memory cimport ClientMemory
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.server.server cimport Server
@@ -15,16 +16,21 @@ cdef class Clients:
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks
     cdef readonly Limits limits
-    cdef readonly dict connections
+    cdef readonly dict connections, ended
     cdef public ClientMemory memory
     cdef public Traffic traffic
-    cdef public bint is_stream_due, is_in_batch
+    cdef public bint is_stream_due, is_in_batch, is_stopping
     cdef public long long reply_bytes_max, checked_ns
     cdef object _after_requests
     cdef list _stream_waiters
+    cdef dict _unblocked
     cdef dict __dict__
     cdef object __weakref__
 
     cpdef wait_for_stream(self, object connection)
     cpdef stream_flushed(self)
-    cpdef bint admit(self, object origin) except -1
+    cdef bytes refusal(self, object origin, object link)
+    cdef bint _admit(self, object origin) except -1
+    cdef forget(self, object connection, bint is_limited)
+    cdef continue_soon(self, object connection)
+    cpdef bint is_closed_by_exit(self, object session) except -1

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.clients.memory import ClientMemory, Connection
+from starling.cluster.node.clients.addresses import (
+    PROTECTED_MODE_ERROR,
+    RELAYED_PROTECTED_MODE_ERROR,
+    is_local,
+)
+from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.clients.unauthenticated import Evictable, UnauthenticatedClients
 from starling.cluster.node.runtime.hooks import RequestHooks
 from starling.cluster.node.runtime.log import Log, Throttle
-from starling.cluster.node.world import PortKind, World
+from starling.cluster.node.world import Link, PortKind, World
 from starling.cluster.server.host import SocketState
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SESSION_BYTES, Kind, Session
@@ -24,6 +30,12 @@ from starling.protocol.resp.reader import Limits
 
 CHECKED_AT_ONCE = 400
 """How many connections the periodic check handles per loop iteration, in about a millisecond."""
+ENDED_GRACE_MS = 1000
+"""At maxclients, a new client replaces one whose input ended this long ago. Otherwise the clients that time
+out on one hung shard would lock out those of all others.
+"""
+_CONTINUE_NS = 2_000_000
+"""For how long pipelines that keep unblocking each other may delay the next poll."""
 _NORMAL, _REPLICA = Kind.NORMAL, Kind.REPLICA
 
 
@@ -39,16 +51,22 @@ class ClientHost(RequestHooks, Protocol):
     server: Server
 
 
-class OpenConnection(Connection, Protocol):
+class OpenConnection(Evictable, Protocol):
     """What the registry calls on a ClientConnection, which documents the methods."""
 
-    def send_after_stream(self) -> None: ...
+    def run(self) -> None: ...
 
-    def buffers(self) -> tuple[int, int]: ...
+    def send(self) -> None: ...
+
+    def input_bytes(self) -> int: ...
+
+    def output_bytes(self) -> int: ...
+
+    def unsent_bytes(self) -> int: ...
 
     def socket_state(self) -> SocketState: ...
 
-    def is_closing(self) -> bool: ...
+    def disconnect(self) -> None: ...
 
     def check_output(self) -> bool: ...
 
@@ -70,6 +88,10 @@ class Clients:
         self.connections: dict[int, OpenConnection] = {}
         self.stream_count = 0
         """How many of them are streams of routed clients, which count only on their entry node."""
+        self.ended: dict[Evictable, int] = {}
+        """The connections whose requests outlast the end of their input, with the time of that end."""
+        self._unblocked: dict[OpenConnection, None] = {}
+        self.is_stopping = False
         self.memory = ClientMemory(host, self.log_throttled)
         self.unauthenticated = UnauthenticatedClients(host.options)
         host.world.expendable.extend(self.unauthenticated.groups)
@@ -99,7 +121,20 @@ class Clients:
         self.refused = self.closed_for_input = self.closed_for_output = 0
         self.traffic.reset()
 
-    def admit(self, origin: ClientOrigin) -> bool:
+    def refusal(self, origin: ClientOrigin, link: Link) -> bytes | None:
+        """Returns what to send to a new client before closing its connection, or None to serve it."""
+        if self.is_stopping:
+            return b""
+        if origin.stream is not None:
+            return None  # Its entry node applies maxclients, and engine/routed.py protected mode.
+        if self.server.is_protected():
+            if origin.is_relayed:
+                return RELAYED_PROTECTED_MODE_ERROR
+            if not is_local(link.peer_address):
+                return PROTECTED_MODE_ERROR
+        return None if self._admit(origin) else self.too_many_error(origin)
+
+    def _admit(self, origin: ClientOrigin) -> bool:
         """Returns whether maxclients allows a new client, which may replace an unauthenticated one. The
         clients of sentinel-port are counted separately, as a Sentinel's are.
         """
@@ -111,6 +146,9 @@ class Clients:
         if (sentinel_count if origin.is_sentinel else count - sentinel_count) < limit:
             return True
         replaced = self.unauthenticated.replaceable(is_sentinel=origin.is_sentinel)
+        if replaced is None and not origin.is_sentinel and self.ended:
+            oldest, ended_ms = next(iter(self.ended.items()))
+            replaced = oldest if self.now_ms() - ended_ms >= ENDED_GRACE_MS else None
         if replaced is not None:
             self.refused += 1
             self._evict(replaced, "maxclients is reached")
@@ -126,11 +164,23 @@ class Clients:
     def _evict(self, connection: Evictable, reason: str) -> None:
         session = connection.session
         kind = "Sentinel" if session.origin.is_sentinel else "unauthenticated"
+        if self.ended.pop(connection, None) is not None:
+            kind = "half-closed"
         self.log_throttled("warning", f"Closing {kind} client {session.address}, because {reason}.")
         # More clients may arrive before its closed() is called.
         self.connections.pop(session.id, None)
         self.unauthenticated.forget(connection)
         connection.evict()
+
+    def forget(self, connection: OpenConnection, is_limited: bool) -> None:
+        """Drops a closed connection and its session."""
+        self.connections.pop(connection.session.id, None)
+        self.ended.pop(connection, None)
+        if is_limited:
+            self.unauthenticated.forget(connection)
+        if self.memory.limit_bytes:
+            self.memory.forget(connection)
+        self.engine.close(connection.session)
 
     def too_many_error(self, origin: ClientOrigin = PLAIN_ORIGIN) -> bytes:
         """Returns the error for a client that exceeds maxclients or the descriptor limit."""
@@ -147,10 +197,34 @@ class Clients:
 
     def _begin_reads(self) -> None:
         self.is_in_batch = True
+        if self._unblocked:
+            self._continue()
 
     def _end_reads(self) -> None:
+        if self._unblocked:
+            self._continue()
         self.is_in_batch = False
         self._after_requests()
+
+    def continue_soon(self, connection: OpenConnection) -> None:
+        """Gives a connection a turn before the next batch of reads, as Redis does with unblocked clients."""
+        if not (self._unblocked or self.is_in_batch):
+            self._schedule_continue()
+        self._unblocked[connection] = None
+
+    def _schedule_continue(self) -> None:
+        world = self.host.world
+        world.call_at(world.now_ms(), partial(world.run_as_batch, self._continue))
+
+    def _continue(self) -> None:
+        ends_ns = self.server.clock.stopwatch_ns() + _CONTINUE_NS
+        while self._unblocked:
+            connections, self._unblocked = self._unblocked, {}
+            for connection in connections:
+                connection.run()
+            if self._unblocked and self.server.clock.stopwatch_ns() > ends_ns:
+                self._schedule_continue()
+                return
 
     def update_limits(self) -> None:
         """Reloads the buffer limits from the options after CONFIG SET."""
@@ -177,7 +251,7 @@ class Clients:
         self.is_stream_due = False
         connections, self._stream_waiters = self._stream_waiters, []
         for connection in connections:
-            connection.send_after_stream()
+            connection.send()
 
     def tick(self) -> None:
         """Closes idle clients, enforces soft output limits and samples traffic rates.
@@ -200,7 +274,7 @@ class Clients:
         for count, session_id in enumerate(list(self.connections), 1):
             connection = self.connections.get(session_id)
             if connection is not None:
-                unserved, unsent = connection.buffers()
+                unserved, unsent = connection.input_bytes(), connection.output_bytes()
                 input_bytes, output_bytes = max(input_bytes, unserved), max(output_bytes, unsent)
                 if connection.session.kind is not _REPLICA:
                     excess_bytes += connection.session.memory_bytes() - SESSION_BYTES
@@ -225,6 +299,11 @@ class Clients:
             session.close()
 
     def close_all(self) -> None:
-        """Closes all connections at shutdown."""
+        """Closes all connections at shutdown, each after its last reply."""
+        self.is_stopping = True
         for connection in self:
             connection.close()
+
+    def is_closed_by_exit(self, session: Session) -> bool:
+        """The caller of SHUTDOWN takes the end of its connection to mean that it can start the node again."""
+        return self.is_stopping and session.last_command == "shutdown"

@@ -4,10 +4,13 @@ acknowledged the new slot state; a batch waits for that once, and writes nodes.c
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.cluster.session.session import Session
-from starling.protocol.resp.types import Reply
+from starling.cluster.session.waits import Wait, WaitReason
+from starling.protocol.resp.reader import RequestReader
+from starling.protocol.resp.types import LATER, Reply
 
 
 @dataclass(eq=False, slots=True)
@@ -24,18 +27,17 @@ class Setslot:
     has_timeout: bool = False
 
 
-class SetslotBatch:
-    """One client's pipelined CLUSTER SETSLOT commands, which wait together for replicas to acknowledge them.
-    The connection adds further commands while `is_filling` is set.
-    """
+class SetslotBatch(Wait):
+    """One client's pipelined CLUSTER SETSLOT commands, which wait together for the acks of replicas."""
 
     def __init__(self, session: Session) -> None:
+        super().__init__(WaitReason.PEERS)
         self.session = session
         self.commands: list[Setslot] = []
-        self.is_filling = False
+        self._is_filling = False
         self._first: list[bytes] = session.context.argv
 
-    def accepts(self, argv: list[bytes] | None) -> bool:
+    def _accepts(self, argv: list[bytes] | None) -> bool:
         """Whether the next request is the same CLUSTER SETSLOT command for another slot. Any other request
         must wait, because it may depend on the outcome of the batch.
         """
@@ -43,15 +45,19 @@ class SetslotBatch:
             return False
         return argv[:2] == self._first[:2] and argv[3:] == self._first[3:]
 
-    def add_reply(self, reply: Reply) -> None:
-        """Queues the reply of a pipelined SETSLOT that completed at once, so that it is sent in order after
-        the replies that still wait for replicas.
-        """
-        self.commands.append(Setslot(0, 0, is_claim=False, until_ms=0, reply=reply))
+    def fill(self, reader: RequestReader, serve: Callable[[Session, list[bytes]], Reply]) -> None:
+        """Executes the commands behind the first one. A reply that is ready at once keeps its position."""
+        self._is_filling = True
+        try:
+            while self._accepts(reader.peek()) and (argv := reader.next()) is not None:
+                if (reply := serve(self.session, argv)) is not LATER:
+                    self.commands.append(Setslot(0, 0, is_claim=False, until_ms=0, reply=reply))
+        finally:
+            self._is_filling = False
 
     @property
     def is_complete(self) -> bool:
-        return not self.is_filling and all(each.reply is not None for each in self.commands)
+        return not self._is_filling and all(each.reply is not None for each in self.commands)
 
     def finish(self) -> None:
         for command in self.commands[:-1]:

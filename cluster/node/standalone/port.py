@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.clients.addresses import PROTECTED_MODE_ERROR, is_local
-from starling.cluster.node.clients.registry import Clients
+from starling.cluster.node.clients.registry import ENDED_GRACE_MS, Clients
 from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.handshake import KEY_BYTES, PrimaryEnd, silence_ms
 from starling.cluster.node.standalone.tunnel import Address
@@ -16,10 +17,6 @@ from starling.cluster.node.world import Endpoint, Timer
 from starling.cluster.spec.client_origin import ClientOrigin
 
 RETRY_MS: Final = 25
-_ENDED_WAIT_MS: Final = 1000
-"""The longest wait of a client that has shut down its sending side. It has probably given up, so its requests
-must not run much later.
-"""
 _HANDSHAKES_MAX: Final = 64
 _STANDALONE: Final = ClientOrigin(is_standalone=True)
 
@@ -146,14 +143,17 @@ class StandalonePort(ABC):
             self._dispatch()
 
     def _refusal(self, client: StandaloneClient) -> bytes:
-        """Returns the error for a client that is refused. It may replace an unauthenticated one instead."""
+        """Returns the error for a client that is refused. It may replace another one instead."""
         if self._server.is_protected() and not is_local(client.link.peer_address):
             return PROTECTED_MODE_ERROR
         if len(self._waiting) + len(self._relayed) >= self._options.maxclients:
-            if not self.unauthenticated:
+            latest_ms = self.world.now_ms() - ENDED_GRACE_MS
+            ended = (each for each in self._waiting if each.has_ended and each.since_ms <= latest_ms)
+            replaced = next(chain(self.unauthenticated, ended), None)
+            if replaced is None:
                 return self._clients.too_many_error(_STANDALONE)
             self._clients.refused += 1
-            next(iter(self.unauthenticated)).abort()
+            replaced.abort()
         return b""
 
     def accepted(self, client: StandaloneClient) -> None:
@@ -194,7 +194,7 @@ class StandalonePort(ABC):
         self._timer = None
         now_ms, limit_ms = self.world.now_ms(), self._options.standalone_wait_ms
         for client in list(self._waiting):
-            if now_ms - client.since_ms >= (min(_ENDED_WAIT_MS, limit_ms) if client.has_ended else limit_ms):
+            if now_ms - client.since_ms >= limit_ms:
                 self._timeouts += 1
                 client.refuse(f"-MASTERDOWN No primary is available: {self._why_unavailable()}\r\n".encode())
         self._dispatch()

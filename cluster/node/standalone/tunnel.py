@@ -197,7 +197,7 @@ class Stream:
         self._tunnel = tunnel
         self._endpoint: Endpoint | None = endpoint
         self._on_input: Callable[[bytes], None] | None = endpoint.received
-        self._is_connected = self._is_paused = False
+        self._is_connected = self._is_paused = self._has_peer_ended = False
         self._credit_bytes = self._delivered_bytes = self._unsent_bytes = 0
         # An empty deque takes 600 bytes, and most streams never need one.
         self._output: deque[memoryview] | None = None
@@ -237,7 +237,7 @@ class Stream:
         return SocketState(descriptor, len(output), not self._is_paused, retained_bytes)
 
     def is_closing(self) -> bool:
-        if self._ending == CLOSE or self._tunnel.link.is_closing():
+        if self._ending == CLOSE or self._has_peer_ended or self._tunnel.link.is_closing():
             return True
         if self._tunnel.entry_end is None:
             return False
@@ -305,7 +305,7 @@ class Stream:
             self._read()
             self.finish("")
         elif kind == END:
-            self._is_end_due = True
+            self._is_end_due = self._has_peer_ended = True
             self._read()
         elif kind in (LOGGED_IN, LOGGED_OUT) and self.on_login is not None:
             self.on_login(kind == LOGGED_IN)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, Reply
 from tests.support.engine_harness import Client, EngineHarness
+from tests.support.late_replies import LateReplies
 from tests.support.local import Local
 
 
@@ -42,7 +43,7 @@ def test_a_reader_follows_its_stream_to_another_node() -> None:
     core, got = local.server.core, []
     assert core is not None
     reader = local.connect()
-    reader.on_finish = got.append
+    reader.connection = LateReplies(got)
     local.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
     assert (
         local.call(*["XREADGROUP", "GROUP", "g", "ann", "BLOCK", "0", "STREAMS", "s", ">"], session=reader)

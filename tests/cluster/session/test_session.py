@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.session.session import Kind, Session
 from starling.protocol.resp.types import OK, Reply
+from tests.support.late_replies import LateReplies
 
 
 def session() -> Session:
@@ -33,7 +34,7 @@ def test_special_client_states_disable_the_fast_path(field: str, value: object) 
 def test_finish_delivers_the_deferred_reply() -> None:
     got: list[Reply] = []
     one = session()
-    one.on_finish = got.append
+    one.connection = LateReplies(got)
     one.waiting = object()
     one.finish(OK)
     assert (got, one.waiting) == ([OK], None)

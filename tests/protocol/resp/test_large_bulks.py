@@ -31,7 +31,7 @@ def test_both_parsers_accept_any_split(seed):
             requests += iter(reader.next, None)
             commands += iter(stream.next, None)
     assert requests == COMMANDS
-    assert reader.pending_bytes == 0
+    assert reader.pending_bytes() == 0
     assert commands == list(zip(COMMANDS, raws, strict=True))
 
 
@@ -56,7 +56,7 @@ def test_a_large_argument_counts_toward_the_query_buffer_limit():
     for data in (b"*1\r\n$9999999\r\n", LARGE):
         reader.feed(data)
         assert reader.next() is None
-    assert reader.pending_bytes == 14 + LARGE_BYTES
+    assert reader.pending_bytes() == 14 + LARGE_BYTES
     with pytest.raises(QueryBufferExceeded):
         reader.feed(LARGE)
 

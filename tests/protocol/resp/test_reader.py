@@ -147,7 +147,7 @@ def test_a_declared_array_length_allocates_nothing() -> None:
     reader = RequestReader()
     data = encode_command([b"PING"]) + b"*1000000000\r\n$1\r\na\r\n"
     assert read(data, reader=reader) == [[b"PING"]]
-    assert reader.pending_bytes == len(b"*1000000000\r\n$1\r\na\r\n")
+    assert reader.pending_bytes() == len(b"*1000000000\r\n$1\r\na\r\n")
 
 
 def test_proto_max_bulk_len_is_enforced() -> None:
@@ -199,13 +199,13 @@ def test_pending_bytes_counts_incomplete_requests() -> None:
         reader.feed(data[offset : offset + 1])
         if offset < len(data) - 1:
             assert reader.next() is None
-            assert reader.pending_bytes == offset + 1
+            assert reader.pending_bytes() == offset + 1
     assert reader.next() == [b"SET", b"k", b"value"]
-    assert reader.pending_bytes == 0
+    assert reader.pending_bytes() == 0
     reader.feed(data + data[:7])
     assert reader.next() == [b"SET", b"k", b"value"]
     assert reader.next() is None
-    assert reader.pending_bytes == 7
+    assert reader.pending_bytes() == 7
 
 
 def test_a_large_value_in_many_chunks() -> None:

@@ -77,6 +77,6 @@ def _parse(data: bytes) -> list[list[bytes]]:
         commands = list(iter(reader.next, None))
     except ProtocolError as error:
         raise CommandRefused(f"The source sent invalid commands: {error}") from None
-    if reader.pending_bytes:
+    if reader.pending_bytes():
         raise CommandRefused("The source sent an incomplete command")
     return commands

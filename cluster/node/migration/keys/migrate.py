@@ -35,6 +35,7 @@ from starling.cluster.server.host import Migration
 from starling.cluster.server.migration.restore_tokens import RETURNING, TOKEN_OPTION, restore_token
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
+from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store import dump
 from starling.protocol.gossip.capabilities import Capability
@@ -481,7 +482,7 @@ class Transfers:
     def start(self, session: Session, request: Migration) -> None:
         """Starts a MIGRATE command. The calling client stays blocked until it ends."""
         transfer = Transfer(self, session, request)
-        session.waiting = transfer
+        session.waiting = Wait(WaitReason.PEERS)
         self.running.append(transfer)
         self._wake_by(transfer.due_ms)
         transfer.start()

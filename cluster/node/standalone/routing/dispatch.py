@@ -19,8 +19,10 @@ from starling.cluster.node.standalone.routing.transactions import Queue, Transac
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.routing.waits import Waits
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
+from starling.cluster.session.waits import Wait, WaitReason
 from starling.protocol.resp.types import ErrorReply
 
+FOR_SHARD: Final = Wait(WaitReason.SHARD)
 _CHANGE_SESSION: Final = ("auth", "hello", "reset", "client|")
 _TIMEOUT_INDEX: Final = {"blmpop": 1, "bzmpop": 1, "blmovem": 5}
 _ISOLATED: Final = ErrorReply(
@@ -69,7 +71,7 @@ class Dispatcher:
         """Passes on to the other nodes what a request has changed in the session."""
         self._transactions.release_watches()
         if self._blocks:
-            self._blocks, self._session.waiting = False, self
+            self._blocks, self._session.waiting = False, FOR_SHARD
         if self._session.last_command.startswith(_CHANGE_SESSION) and self._session.authenticated:
             for stream in self._pipeline.streams.values():
                 stream.resume(session_fields(self._tunnels.server, self._session))

@@ -27,7 +27,7 @@ cdef class NodeStream:
     cdef public tuple confirmed
     cdef public dict scripts
     cdef bytearray out
-    cdef bint _is_accepted, _has_ended
+    cdef bint _is_accepted, _is_cancelled
     cdef bytes _token
     cdef Replies _replies
     cdef list _sent

@@ -33,7 +33,7 @@ class Replies:
         self.begun: Request | None = None
         """The request of whose reply the client has been sent a part."""
         self.is_truncated = False
-        """Whether the rest of that reply is lost, or a node has dropped a blocked request after end()."""
+        """Whether the rest of that reply is lost, or a node has dropped a blocked request after cancel()."""
 
     def add(self, request: Request, piece: bytes) -> None:
         request.reply.append(piece)
@@ -64,7 +64,7 @@ class NodeStream:
 
     def __init__(self, node_id: str, token: bytes, replies: Replies) -> None:
         self.node_id = node_id
-        self.is_closed = self._is_accepted = self._has_ended = False
+        self.is_closed = self._is_accepted = self._is_cancelled = False
         self.needs_resume = self.takes_split_reads = True
         self.confirmed: tuple[int, ...] = ()
         """The count of WAIT and the two of WAITAOF since the last write, or nothing before the first."""
@@ -94,6 +94,7 @@ class NodeStream:
         self.add_command(request.argv)
         request.is_sent, request.node_id = True, self.node_id
         self._sent.append(request)
+        self._is_cancelled = False
 
     def _add_options(self, request: Request, options: Options) -> None:
         for name, fields in options.scripts.items():
@@ -134,10 +135,15 @@ class NodeStream:
         self._abandoned += 1
         self.needs_resume = True  # The reply may be a refusal.
 
-    def end(self) -> None:
-        """Sends no more requests. The node closes the stream after its reply, or at once if it blocks."""
-        self.is_closed = self._has_ended = True
-        self.link.end()
+    def cancel(self, ends_stream: bool) -> None:
+        """Makes the node close the stream if the last request blocks. Release 1.1 needs `ends_stream`."""
+        if ends_stream:
+            self.is_closed = True
+            self.link.end()
+        elif not self._is_cancelled:
+            self.add_command([CONTROL, routed.CANCEL])
+            self.flush()
+        self._is_cancelled = True
 
     # Called by the tunnel
 
@@ -220,7 +226,7 @@ class NodeStream:
                 self._replies.give_back(
                     request, b"MASTERDOWN The key's node does not accept this node's tunnel"
                 )
-            elif request is self._replies.begun or self._has_ended or self._is_abandoned(request):
+            elif request is self._replies.begun or self._is_cancelled or self._is_abandoned(request):
                 self._replies.is_truncated = True
             else:
                 self._replies.fail(request, LOST)

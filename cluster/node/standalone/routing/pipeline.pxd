@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.node.standalone.routing.node_stream cimport NodeStream, Replies
 from starling.cluster.node.standalone.routing.request cimport Request
-from starling.protocol.resp.primitives cimport add_bytes, command_bytes, new_buffer
+from starling.protocol.resp.primitives cimport add_bytes, command_bytes
 
 cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
 cdef int _SEVERAL_SLOTS
@@ -11,6 +11,7 @@ cdef int _SEVERAL_SLOTS
 @cython.final
 cdef class Pipeline:
     cdef object _tunnels, _session, _link, _owners
+    cdef Request _abandoned
     cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
     cdef public dict streams
@@ -32,8 +33,8 @@ cdef class Pipeline:
     cdef _send(self, Request request, list owner_ids)
     @cython.locals(part=Request)
     cdef _step(self, Request request)
-    @cython.locals(request=Request, out=bytearray)
-    cdef bytearray take_replies(self)
+    @cython.locals(request=Request)
+    cdef bint take_reply(self, bytearray out) except -1
     @cython.locals(taken=Py_ssize_t, piece=bytes)
     cdef bint _take(self, Request request, bytearray out) except -1
     cdef _advance(self, Request request)

@@ -19,7 +19,7 @@ from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.resp.primitives import add_bytes, command_bytes, new_buffer
+from starling.protocol.resp.primitives import add_bytes, command_bytes
 
 _SEVERAL_SLOTS = SEVERAL_SLOTS
 """A C constant in the compiled build."""
@@ -43,7 +43,7 @@ def _nothing() -> None:
 
 
 class Pipeline:
-    """The client calls take_replies(), begin(), add() and flush(), in that order, whenever `on_change` is
+    """The client calls begin(), take_reply(), add() and flush(), in that order, whenever `on_change` is
     called, input arrives or `due_ms` has come.
     """
 
@@ -54,6 +54,7 @@ class Pipeline:
         self._owners = tunnels.core.owners
         self._owner_ids: list[str] | None = None
         self._pending: list[Request] = []
+        self._abandoned: Request | None = None
         self._unflushed: list[NodeStream] = []
         self._request_bytes = self._paused_count = 0
         self.streams: dict[str, NodeStream] = {}
@@ -69,17 +70,13 @@ class Pipeline:
     def memory_bytes(self) -> int:
         return self._request_bytes + self.replies.size_bytes + self._paused_count * WINDOW_BYTES
 
-    def bytes_in_transit(self) -> int:
-        """Returns the size of the unsent requests and the received replies, which changes as they move."""
-        return self.replies.size_bytes + sum([each.link.unsent_bytes() for each in self.streams.values()])
-
     def close(self) -> None:
         self.replies.on_change = _nothing
         for stream in self.streams.values():
             stream.link.abort()
         self.streams.clear()
         self._pending.clear()
-        self.count = 0
+        self.count = self._request_bytes = self._paused_count = self.replies.size_bytes = 0
 
     # Sending
 
@@ -196,33 +193,39 @@ class Pipeline:
 
     # The oldest request
 
-    def take_replies(self) -> bytearray | None:
-        """Returns the next output for the client, and resends the oldest request if necessary."""
-        out, self.due_ms = None, 0
-        while self.count:
-            request = self._pending[0]
-            if not (request.is_done or request.is_sent):
-                self._advance(request)
-            # Only a long reply is passed on before its end, because it can then no longer become an error.
-            if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
-                break
-            if not request.is_done and request is not self.replies.begun and is_error(request.reply):
-                break  # Only its end shows whether the request must be resent.
-            if out is None:
-                out = new_buffer(min(self.replies.size_bytes, _BUFFERED_BYTES_MAX))
-            if not self._take(request, out):
-                break
-            self._pending.pop(0)
-            self.count -= 1
-            self._request_bytes -= request.size_bytes
-        return out
-
-    def stop_blocking(self) -> bool:
-        """Makes the node drop the oldest request if it blocks. Returns whether a reply can still come."""
+    def take_reply(self, out: bytearray) -> bool:
+        """Moves the oldest reply to `out`, and returns whether it has ended. May resend its request."""
         request = self._pending[0]
-        if request.is_sent:
-            self.streams[request.node_id].end()
-        return request.is_sent or request.is_done
+        if not (request.is_done or request.is_sent):
+            if request is self._abandoned and request.procedure is None:
+                self.replies.is_truncated = True
+                return False
+            self._advance(request)
+        # Only a long reply is passed on before its end, because it can then no longer become an error.
+        if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
+            return False
+        if not request.is_done and request is not self.replies.begun and is_error(request.reply):
+            return False  # Only its end shows whether the request must be resent.
+        if not self._take(request, out):
+            return False
+        self._pending.pop(0)
+        self.count -= 1
+        self._request_bytes -= request.size_bytes
+        if not self.count:
+            self.begin()
+        return True
+
+    def abandon_oldest(self) -> None:
+        """Ends the connection at the oldest request if that would have to be resent."""
+        self._abandoned = self._pending[0]
+
+    def cancel_if_blocked(self) -> None:
+        """Makes the nodes that have the oldest request close their streams if it blocks."""
+        oldest = self._pending[0]
+        for request in oldest.parts or (oldest,):
+            if request.is_sent:
+                peer = self._tunnels.core.peers.get(request.node_id)
+                self.streams[request.node_id].cancel(peer is None or peer.lacks(Capability.ROUTED_CANCEL))
 
     def _take(self, request: Request, out: bytearray) -> bool:
         """Moves a reply to `out`, and returns whether that was all of it."""

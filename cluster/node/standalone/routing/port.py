@@ -31,8 +31,8 @@ class RoutingPort(StandalonePort):
 
     def __init__(self, clients: Clients, core: Core) -> None:
         self._tunnels = Tunnels(clients, core, partial(self._connection_for, is_loopback=True))
-        self._routed = RoutedClients(clients, self._tunnels)
-        clients.server.buffers.routed_bytes = self._routed.memory_bytes
+        self._routed = RoutedClients(self._tunnels)
+        clients.server.buffers.tunnel_bytes = self._tunnels.unsent_bytes
         super().__init__(clients, core)
         self._checked_ms = self.world.now_ms()
 
@@ -67,8 +67,6 @@ class RoutingPort(StandalonePort):
         self._tunnels.ping()
         self._check_entry_nodes()
         self._check_subscribers()
-        for client in list(self._routed.connected):
-            client.tick()
 
     # As the entry node
 
@@ -100,7 +98,8 @@ class RoutingPort(StandalonePort):
     def _serve_here(self, client: StandaloneClient) -> None:
         self._need_key()
         self._relayed_total += 1
-        client.serve_here(RoutedClient(self._routed, client.by_tls))
+        origin = ClientOrigin(by_tls=client.by_tls, is_standalone=True)
+        client.serve_here(ClientConnection(self._clients, origin, RoutedClient(self._routed)))
 
     # As an owner
 

@@ -8,6 +8,7 @@ from starling.cluster.replication.primary import ONLINE, Replica
 from starling.protocol.data_state import DataEvent
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
+from tests.support.late_replies import LateReplies
 from tests.support.local import Local
 from tests.support.stream import take_stream
 
@@ -100,7 +101,7 @@ def test_wait_returns_immediately_when_enough_replicas_have_acked(local: Local) 
 
 def finished(local: Local) -> list[Reply]:
     replies: list[Reply] = []
-    local.session.on_finish = replies.append
+    local.session.connection = LateReplies(replies)
     return replies
 
 

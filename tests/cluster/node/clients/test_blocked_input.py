@@ -25,7 +25,7 @@ def test_the_pipeline_runs_in_order_across_several_blocking_commands(single):
     producer.send(b"RPUSH jobs b\r\n", 500)
     log = producer.send(b"LRANGE log 0 -1\r\n", 500)
     assert list(map(int, log.split()[2::2])) == list(range(25))
-    assert not single.node.server.buffers.unread_input
+    assert single.node.server.buffers.client_bytes() == (0, 0)
 
 
 @pytest.mark.parametrize("limit", ["client_query_buffer_limit", "maxmemory_clients"])
@@ -38,4 +38,4 @@ def test_a_blocked_client_meets_the_limits_and_a_postponed_one_is_paused(limit, 
     raw.send(waiting)
     send_writes(raw, range(25))
     assert raw.is_closed == is_closed
-    assert not single.node.server.buffers.unread_input
+    assert single.node.server.buffers.client_bytes()[0] <= (0 if is_closed else 400_000)

@@ -1,13 +1,10 @@
 from __future__ import annotations
 
-import gc
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import RequestReader
 from tests.cluster.node.single import RawClient, SingleNode
 
 
@@ -214,5 +211,5 @@ def test_the_reader_passes_pipelines_to_the_store_for_prefetching(single: Single
     """
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients
-    (reader,) = (each for each in gc.get_referents(connection) if isinstance(each, RequestReader))
+    reader = connection._requests.reader
     assert reader.on_pipeline == connection.session.context.prefetch_keys

@@ -15,7 +15,7 @@ def test_a_pipeline_pauses_at_the_memory_of_its_held_replies_and_resumes():
     links = [host.node.replicas._primary_connection._link for host in cluster.replicas]
     for link in links:
         link.pause_reading()
-    client.send_all(("SET", "first", 1), *[("PING",)] * 20_000, ("SET", "last", 1))
+    client.send_all(("SET", "first", 1), *[("GET", "first")] * 20_000, ("SET", "last", 1))
     cluster.simulation.run_for(50)
     assert not server.databases[0].exists(b"last")
     assert 8 << 20 <= server.buffers.write_ack_bytes() <= server.waiting_bytes()
@@ -23,7 +23,7 @@ def test_a_pipeline_pauses_at_the_memory_of_its_held_replies_and_resumes():
     for link in links:
         link.resume_reading()
     cluster.until(lambda: len(client.replies) == 20_003, 10_000)
-    assert set(client.replies) == {b"OK", b"PONG"}
+    assert set(client.replies) == {b"OK", b"1", b"PONG"}
     assert server.buffers.write_ack_bytes() == 0
 
 

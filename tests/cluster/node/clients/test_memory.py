@@ -133,7 +133,7 @@ def test_client_list_shows_buffer_memory(kind: str, single: SingleNode) -> None:
         assert 200_000 <= size < 200_100
     else:
         session = single.node.server.sessions[1]
-        session.buffers = lambda: (0, 7000)
+        session.connection.pending_stream_bytes = lambda: 7000
         line = other.send(b"CLIENT LIST ID 1\r\n").decode()
         assert " oll=1 omem=7000 " in line
         size = 7000

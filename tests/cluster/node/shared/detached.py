@@ -30,6 +30,7 @@ from starling.protocol.resp.types import LATER
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.shared.cluster import OWN_PORT, Sharing
 from tests.cluster.node.shared.configured import Configured, Operator
+from tests.support.late_replies import LateReplies
 from tests.support.oracle import to_argv
 
 _TICK_MS = 250
@@ -137,7 +138,7 @@ class _Client:
             "127.0.0.1:1", f"127.0.0.1:{port}", self._replies.append, lambda: None
         )
         self._session.origin = ClientOrigin(is_standalone=port != OWN_PORT)
-        self._session.on_finish, self.link = self._replies.append, self
+        self._session.connection, self.link = LateReplies(self._replies), self
 
     def close(self):
         self._engine.close(self._session)

@@ -245,15 +245,14 @@ def test_a_primary_that_admits_nobody_is_offered_one_client_at_a_time(monkeypatc
     assert [client.replies for client in clients] == [[b"PONG"]] * 50
 
 
-def test_the_request_of_a_client_that_gave_up_does_not_run_later(cluster):
+def test_a_half_closed_client_waits_for_a_primary_like_any_other(cluster):
     cluster.isolate(cluster.replica)
     cluster.run(6000)
     client = Client(cluster, cluster.replica).send("SET", "k", "v")
-    client.link.close()
+    client.half_close()
     cluster.run(1100)
     cluster.network.heal()
-    cluster.settle()
-    assert Client(cluster, cluster.replica).call("GET", "k") is None
+    assert client.reply() == b"OK"
 
 
 def test_a_tls_client_never_uses_a_plaintext_tunnel(cluster):

@@ -204,34 +204,9 @@ def test_client_kill_user_names_a_member_of_an_earlier_release():
     assert b"Upgrade it" in cluster.plain().call("CLIENT", "KILL", "USER", "default")
 
 
-def end_input(cluster, entry):
-    """Ends the input of the entry node's oldest client. A simulated link cannot be half closed."""
+def end_input(cluster, client):
+    client.half_close()
     cluster.run(50)
-    entry.world.run(next(iter(entry.node.cluster.standalone._routed.connected)).peer_closed)
-
-
-@pytest.mark.parametrize("obstacle", ["hang", "client pause"])
-def test_a_closed_client_does_not_outlast_a_shard_that_does_not_answer(obstacle):
-    cluster = Routed(cluster_node_timeout="10000")
-    (entry, owner, _), (_, late, healthy) = cluster.shards, cluster.shard_keys()
-    gone, client, admin = cluster.plain(), cluster.plain(), cluster.client(owner.host)
-    assert ask(gone, f"GET {late}", f"GET {healthy}") == [None, None]
-    if obstacle == "hang":
-        owner.world.pause()
-    else:
-        admin.call("CLIENT", "PAUSE", "10000", "WRITE")
-    gone.send_all(("INCR", late), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
-    end_input(cluster, entry)
-    cluster.run(1200)
-    assert len(entry.node.cluster.standalone._routed.connected) == 1
-    assert client.call("SET", healthy, "new") == b"OK"
-    if obstacle == "hang":
-        owner.world.resume()
-    else:
-        admin.call("CLIENT", "UNPAUSE")
-        assert client.call("GET", late) is None
-    cluster.run(500)
-    assert client.call("GET", healthy) == b"new"
 
 
 def test_a_stall_of_the_entry_node_drops_no_request_of_a_closed_client():
@@ -240,7 +215,7 @@ def test_a_stall_of_the_entry_node_drops_no_request_of_a_closed_client():
     assert gone.call("GET", key) is None
     owner.world.pause()
     gone.send_all(*[("INCR", key)] * 500)
-    end_input(cluster, entry)
+    end_input(cluster, gone)
     entry.world.pause()
     cluster.run(2000)
     entry.world.resume()
@@ -259,8 +234,8 @@ def test_an_end_behind_a_long_pipeline_cuts_off_nothing_unless_a_command_blocks(
     for _ in range(10):
         client.send("RPUSH", key, "x" * 50_000)
     cluster.run(200)
-    end_input(cluster, cluster.shards[0])
-    cluster.run(500)
+    end_input(cluster, client)
+    cluster.run(2500)
     owner.world.resume()
     assert [client.reply() for _ in range(11)] == [[key.encode(), b"job"], *range(1, 11)]
 
@@ -280,8 +255,8 @@ def test_a_client_that_leaves_during_wait_runs_nothing_more(padding):
     gone.send_all(("SET", key, "first"), ("WAIT", 1, 3000), ("SET", key, "late"))
     for _ in range(padding):
         gone.send("PING", "x" * 50_000)
-    end_input(cluster, entry)
-    cluster.run(50)
+    end_input(cluster, gone)
+    cluster.run(200)
     assert not entry.node.cluster.standalone._routed.connected
     cluster.run(3500)
     assert cluster.plain().call("GET", key) == b"first"

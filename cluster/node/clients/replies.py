@@ -1,0 +1,125 @@
+"""A client's replies in the order of its requests, until they are written to its link."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.engine.ack_requirement import READ_TIMEOUT_ERROR, WRITE_TIMEOUT_ERROR, AckRequirement
+from starling.cluster.node.clients.router import RequestRouter
+from starling.protocol.resp.builder import ReplyBuilder
+from starling.protocol.resp.large_bulks import References
+from starling.protocol.resp.primitives import new_buffer
+from starling.protocol.resp.types import Push, Reply
+from starling.protocol.resp.writer import encode
+
+_CHUNK_OVERHEAD_BYTES: Final = 448
+"""The approximate memory of a pending chunk beyond its bytes. It is nearly all that a held +OK takes."""
+
+
+class Chunk:
+    """Consecutive encoded replies. `references` has their large strings, which `out` leaves out."""
+
+    def __init__(self, requirement: AckRequirement | None) -> None:
+        self.requirement = requirement
+        self.out: bytearray | None = None
+        self.references = References()
+
+    def size_bytes(self) -> int:
+        return 0 if self.out is None else len(self.out) + self.references.size_bytes
+
+
+class ReplyQueue:
+    """`ready` is the head of the queue. It waits only until the writes that were executed so far are in the
+    AOF and on their way to the replicas. Each entry of `pending` waits for those before it, and also for
+    replica acks if it is a chunk with a requirement, or for another shard if it is None.
+    """
+
+    def __init__(self, router: RequestRouter | None) -> None:
+        self._router = router
+        self.ready = Chunk(None)
+        self.pending: list[Chunk | None] = []
+        self.held_bytes = self.held_reference_bytes = 0
+        """The memory of the pending chunks, and the part of it that may be stored values."""
+        self.batch_bytes = 0
+        """The size of the last batch of replies. The next one is likely to be as large."""
+        self.last_type = 0
+        """The first byte of the last reply."""
+        self.has_large_message = False
+
+    def buffer(self) -> bytearray:
+        if self.ready.out is None:
+            self.ready.out = new_buffer(self.batch_bytes)
+        return self.ready.out
+
+    def add(self, reply: Reply, protocol: int, requirement: AckRequirement | None) -> int:
+        """Encodes a reply or a push message, and returns its size."""
+        is_ready = requirement is None and (not self.pending or self._may_overtake(reply))
+        chunk = self.ready if is_ready else self._last_chunk(requirement)
+        out, references = chunk.out, chunk.references
+        start, before_bytes = 0 if out is None else len(out), references.size_bytes
+        if not start and type(reply) is ReplyBuilder:
+            builder = reply
+            out = chunk.out = builder.take_large()  # A large reply is then not in memory twice.
+        if out is None:
+            out = chunk.out = new_buffer(self.batch_bytes if is_ready else 0)
+        encode(reply, protocol, out, references)
+        self.last_type = out[start] if start < len(out) else 0
+        reference_bytes = references.size_bytes - before_bytes
+        size = len(out) - start + reference_bytes
+        if not is_ready:
+            self.held_bytes += size
+            self.held_reference_bytes += reference_bytes
+        elif reference_bytes and type(reply) is Push:
+            self.has_large_message = True
+        return size
+
+    def _may_overtake(self, reply: Reply) -> bool:
+        """A message does not wait for another shard, where a request may block for hours."""
+        router = self._router
+        return router is not None and type(reply) is Push and not (self.held_bytes or router.is_in_reply())
+
+    def _last_chunk(self, requirement: AckRequirement | None) -> Chunk:
+        chunk = self.pending[-1] if requirement is None else None
+        if chunk is None or chunk.requirement is not None:
+            chunk = Chunk(requirement)
+            self.pending.append(chunk)
+            self.held_bytes += _CHUNK_OVERHEAD_BYTES
+        return chunk
+
+    def advance(self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int) -> None:
+        """Moves the replies whose wait is over to `ready`. One that is past its deadline becomes an error."""
+        count = 0
+        for chunk in self.pending:
+            if chunk is None:
+                if self._router is None or not self._router.take_reply(self.buffer()):
+                    break
+            else:
+                need = chunk.requirement
+                if need is None or need.is_met(acknowledged, confirmed, read_lease_ends_ms):
+                    self._append(chunk)
+                elif now_ms >= need.deadline_ms:
+                    self.buffer().extend(WRITE_TIMEOUT_ERROR if need.writes else READ_TIMEOUT_ERROR)
+                else:
+                    break
+                self.held_bytes -= _CHUNK_OVERHEAD_BYTES + chunk.size_bytes()
+                self.held_reference_bytes -= chunk.references.size_bytes
+            count += 1
+        del self.pending[:count]
+
+    def _append(self, chunk: Chunk) -> None:
+        ready = self.ready
+        if chunk.references.size_bytes:
+            ready.references.extend(len(self.buffer()), chunk.references)
+        if ready.out and chunk.out:
+            ready.out += chunk.out
+        elif chunk.out:
+            ready.out = chunk.out
+
+    def drop_pending(self) -> None:
+        self.pending.clear()
+        self.held_bytes = self.held_reference_bytes = 0
+
+    def drop_ready(self) -> None:
+        self.ready.out, self.has_large_message = None, False
+        if self.ready.references.size_bytes:
+            self.ready.references.clear()

@@ -1,0 +1,117 @@
+"""Tests that the end of a client's input queues behind its requests, on each kind of port."""
+
+import pytest
+
+from starling.protocol.gossip.capabilities import Capability
+from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.standalone.routing.cluster import Routed
+from tests.cluster.node.standalone.test_port import Client, unsharded
+
+pytestmark = pytest.mark.slow
+
+ENDLESS = ("EVAL", "while true do end", 0)
+
+
+class Port:
+    """`owner` has `key`, and connect() enters through the port under test."""
+
+    def __init__(self, kind):
+        if kind.startswith("routed"):
+            cluster = Routed(cluster_node_timeout="10000")
+            self.entry, self.owner = cluster.shards[0], cluster.shards[kind == "routed"]
+            self.key = cluster.key_on(self.owner)
+        else:
+            cluster = unsharded()
+            self.entry = cluster.replica if kind == "relayed" else cluster.primary
+            self.owner, self.key = cluster.primary, "k"
+        self.cluster, self._port = cluster, [PORT] if kind == "own" else []
+        self.admin = Client(cluster, self.owner, PORT)
+
+    def connect(self):
+        client = Client(self.cluster, self.entry, *self._port)
+        assert client.call("EXISTS", self.key) in (0, 1)
+        return client
+
+    def rest(self, client):
+        self.cluster.until(lambda: client.is_closed, 30_000)
+        return client.replies
+
+
+@pytest.fixture(params=["own", "standalone", "relayed", "routed", "routed to itself"])
+def port(request):
+    return Port(request.param)
+
+
+def test_requests_that_wait_for_a_script_outlast_their_client(port):
+    ended, closed, reset, worker = clients = [port.connect() for _ in range(4)]
+    assert port.admin.call("CONFIG", "SET", "busy-reply-threshold", 0) == b"OK"
+    port.admin.send(*ENDLESS)
+    port.cluster.until(lambda: port.owner.node.server.scripting.is_suspended, 1000)
+    worker.send("BLPOP", f"{{{port.key}}}jobs", 0)
+    for client in clients:
+        client.send_all(("INCR", port.key), ("INCR", port.key))
+    port.cluster.run(50)
+    ended.half_close(), closed.close(), reset.reset(), worker.half_close()
+    port.cluster.run(100)
+    port.owner.node.server.scripting.running.killed = b"ERR killed"
+    assert b"killed" in port.admin.reply()
+    assert (len(port.rest(ended)), port.rest(worker)) == (2, [])
+    assert port.admin.call("GET", port.key) == b"6"
+    port.cluster.until(lambda: not (port.entry.node.clients.ended or port.owner.node.clients.ended), 1000)
+
+
+def test_only_a_command_that_blocks_is_cancelled(port):
+    client, key = port.connect(), port.key
+    client.send_all(("ACL", "SETUSER", "a"), ("ACL", "SETUSER", "b"), ("RPUSH", key, "job"), ("WAIT", 0, 0))
+    client.send_all(("WATCH", f"{{{key}}}w"), ("BLPOP", key, 0), ("MULTI",), ("LLEN", key), ("EXEC",))
+    client.send_all(("BLPOP", key, 0), ("RPUSH", key, "late"))
+    client.half_close()
+    first, second, _, _, _, popped, _, _, executed = port.rest(client)
+    assert (first, second, popped[1], executed) == (b"OK", b"OK", b"job", [0])
+    assert port.admin.call("RPUSH", key, "kept") == port.admin.call("LLEN", key) == 1
+
+
+def test_a_load_waits_for_a_shard_that_stalls():
+    port = Port("routed")
+    client = port.connect()
+    port.owner.world.pause()
+    client.send_all(*[("SET", number, 1) for number in range(1000)])
+    client.half_close()
+    port.cluster.run(2000)
+    port.owner.world.resume()
+    assert port.rest(client) == [b"OK"] * 1000
+
+
+def test_clients_that_gave_up_on_a_hung_shard_make_room_at_maxclients():
+    port = Port("routed")
+    assert port.connect().call("CONFIG", "SET", "maxclients", 4) == b"OK"
+    clients = [port.connect() for _ in range(3)]
+    port.owner.world.pause()
+    for client in clients:
+        client.send("GET", port.key).close()
+    assert port.cluster.plain().call("PING") == b"ERR max number of clients reached"
+    port.cluster.run(1100)
+    assert port.cluster.plain().call("PING") == b"PONG"
+
+
+def test_an_owner_of_an_earlier_release_cancels_a_blocked_command_too():
+    port = Port("routed")
+    client = port.connect().send("BLPOP", port.key, 0)
+    port.cluster.run(50)
+    port.entry.core.peers[port.owner.node_id].capabilities &= ~Capability.ROUTED_CANCEL
+    client.half_close()
+    assert port.rest(client) == []
+    assert not port.owner.node.server.waiters
+
+
+def test_a_blocked_command_of_a_client_that_has_gone_is_not_resent():
+    cluster = Routed(6, 1)
+    owner, key = cluster.shards[1], cluster.shard_keys()[1]
+    assert Client(cluster, owner, PORT).call("RPUSH", key, "job") == 1
+    owner.world.pause()
+    worker = cluster.plain().send("BLPOP", key, 0)
+    cluster.run(200)
+    worker.close()
+    assert cluster.plain().call("LLEN", key) == 1
+    cluster.run(1000)
+    assert cluster.plain().call("LLEN", key) == 1
