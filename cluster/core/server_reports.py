@@ -22,6 +22,7 @@ class ReplicationStatus:
     - `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
       with its replicas'.
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
+    - `awaits_acks`: the reply to a write is held for cluster-write-acks.
     - `online_replicas`: the ids of the replicas that receive this node's stream.
     - `sync_failed`: this replica's last attempt to sync has failed.
     - `fsynced`: the position of the AOF, if all of it is fsynced.
@@ -38,6 +39,7 @@ class ReplicationStatus:
     online_replicas: tuple[str, ...] = ()
     sync_failed: bool = False
     fsynced: Position | None = None
+    awaits_acks: bool = False
 
 
 @value

@@ -235,6 +235,9 @@ class WriteAcks:
         """Unregisters a client connection that no longer has replies waiting for replica acknowledgements."""
         self._waiting.pop(connection, None)
 
+    def holds_writes(self) -> bool:
+        return bool(self._waiting) and self._client_offset > max(self._start_offset, self.acknowledged)
+
     def release(self, abort: bool = False) -> None:
         """Makes each waiting connection send its acknowledged replies. With `abort`, the rest are errors."""
         for connection in list(self._waiting):

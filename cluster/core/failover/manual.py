@@ -35,6 +35,10 @@ from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOv
 TIMEOUT_MS = 5000
 PAUSE_FACTOR = 2
 CATCH_UP_MS = 10
+LAST_ACKS_MS = 1500
+"""How long a paused primary waits for the acks of its other replicas. Its demotion fails the replies that are
+still held, although the successor has their writes, so an element that was popped would be lost.
+"""
 SILENT_MS = 300
 AVOID_MS = 120_000
 """How long other replicas are preferred to one whose failover has timed out."""
@@ -257,6 +261,9 @@ class ManualFailover:
             return
         self._next_ms = self._env.now_ms + REPEAT_MS
         if replica is None or self._replication.status_number <= self._paused_status:
+            return
+        if self._replication.awaits_acks and self._env.now_ms < self._paused_ms + LAST_ACKS_MS:
+            self._next_ms = self._env.now_ms + CATCH_UP_MS
             return
         self._outbox.send(replica, PausedOffset(*self._outbox.header(), self._replication.offset))
 

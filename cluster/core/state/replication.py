@@ -28,7 +28,7 @@ class Replication:
         self._members, self._me = members, members.me
         self.offset = self.data_age_ms = self.status_number = 0
         self.link_up = True
-        self.syncing = self.sync_failed = self.primary_is_comparing = False
+        self.syncing = self.sync_failed = self.primary_is_comparing = self.awaits_acks = False
         self.data = data
         self.linked_to = ""
         """The primary from which this replica has its complete data, or "" after a change of primary."""
@@ -89,7 +89,7 @@ class Replication:
         # A replica that is only behind can join the in-sync set before it has caught up.
         if status.link_up and self.data.state >= DataState.BEHIND and primary is not None:
             self.linked_to, self.data_source = primary.node_id, (primary.node_id, primary.config_epoch)
-        self.primary_is_comparing = status.primary_is_comparing
+        self.primary_is_comparing, self.awaits_acks = status.primary_is_comparing, status.awaits_acks
         is_complete = self.saved_data is not None and self.saved_data.is_complete
         self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
         self.status_number += 1

@@ -132,6 +132,7 @@ class NodeCoreHost:
             online_replicas=tuple(each.node_id for each in ready),
             sync_failed=bool(replication.link.error) and not replication.link.is_comparing,
             fsynced=fsynced if fsynced.id else None,
+            awaits_acks=self._write_acks.holds_writes(),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
