@@ -20,6 +20,7 @@ from starling.cluster.node.cluster_parts import ClusterParts, load_cluster
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
+from starling.cluster.node.lifecycle.drain import Draining, drain
 from starling.cluster.node.lifecycle.health import HealthCheck
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
@@ -397,8 +398,8 @@ class ServerNode:
         self.log("warning", text)
         self.stop(1)
 
-    def stop(self, exit_code: int) -> None:
-        """Saves nodes.conf, closes all connections and stops the process."""
+    def stop(self, exit_code: int, drain_ms: int = 0) -> None:
+        """Saves nodes.conf, delivers the last replies for up to `drain_ms`, and stops the process."""
         if self.is_stopped:
             return
         self.is_stopped = True
@@ -414,10 +415,12 @@ class ServerNode:
         self._remove_files()
         self._close_ports()
         self.replicas.close()
-        self.clients.close_all()
-        if self.cluster is not None:
-            self.cluster.standalone.close()
-        self.world.stop(exit_code)
+        clients: list[Draining] = [
+            *self.clients.stop(),
+            *(self.cluster.standalone.stop() if self.cluster else ()),
+        ]
+        deadline_ms = drain_ms and self.world.now_ms() + drain_ms
+        drain(self.world, self.log, clients, deadline_ms, partial(self.world.stop, exit_code))
 
     def _remove_files(self) -> None:
         for name, kind in ((self.options.pidfile, "pid"), (self.options.unixsocket, "unix socket")):

@@ -201,3 +201,21 @@ def test_timeout_closes_a_client_that_does_not_read_but_not_a_slow_one(start: St
         assert reply.read(size - 60 * 25_000).endswith(b"x")
         slow.shutdown(socket.SHUT_RDWR)
         until("their end", lambda: len(client.client_list()) == 1)
+
+
+@pytest.mark.portable
+def test_a_clean_stop_delivers_a_long_reply_to_a_client_that_goes_on_sending(start: Start) -> None:
+    node, client = ready(start, "--save", "")
+    job, port = b"x" * 20_000_000, client.get_connection_kwargs()["port"]
+    client.rpush("jobs", job)
+    with connecting.dial(port) as worker, connecting.dial(port) as idle:
+        idle.sendall(b"PING\r\n")
+        assert idle.recv(100) == b"+PONG\r\n"
+        worker.sendall(b"LPOP jobs\r\n")
+        assert worker.recv(1) == b"$"
+        psutil.Process(node.process.pid).terminate()
+        assert not idle.recv(1)
+        worker.sendall(b"PING\r\n" * 1_000_000)
+        with worker.makefile("rb") as reply:
+            assert len(reply.read(int(reply.readline()) + 2)) == len(job) + 2
+    assert node.process.wait() == 0

@@ -187,7 +187,7 @@ class ClientConnection(Connection):
         self._apply(Event.STOP)
         if self._router is not None:
             self._router.end_input()
-        if self._replies.pending:
+        if self._replies.pending or self._is_paused:
             self._clients.continue_soon(self)
         self.send()
 
@@ -226,6 +226,15 @@ class ClientConnection(Connection):
         else:
             self.write(self._clients.too_many_error(self._origin))
             self.close()
+
+    def is_delivered(self) -> bool:
+        is_queued = self._replies.pending or self._replies.ready.size_bytes()
+        return self._link is None or (not is_queued and self._link.is_flushed())
+
+    def close_link(self) -> None:
+        # The caller of SHUTDOWN takes the end of its connection to mean that it can start the node again.
+        if self._link is not None and self.session.last_command != "shutdown":
+            self._link.close()
 
     # Requests
 
@@ -449,7 +458,7 @@ class ClientConnection(Connection):
             return
         if self._link is None:
             self._clients.host.world.call_soon(self._free)
-        elif not self._clients.is_closed_by_exit(self.session):
+        elif not self._clients.is_stopping:
             self._link.close()
 
     def _write_ready(self, out: bytearray) -> None:

@@ -33,4 +33,3 @@ cdef class Clients:
     cdef bint _admit(self, object origin) except -1
     cdef forget(self, object connection, bint is_limited)
     cdef continue_soon(self, object connection)
-    cpdef bint is_closed_by_exit(self, object session) except -1

@@ -13,7 +13,7 @@ from starling.cluster.node.clients.addresses import (
     RELAYED_PROTECTED_MODE_ERROR,
     is_local,
 )
-from starling.cluster.node.clients.memory import ClientMemory
+from starling.cluster.node.clients.memory import EVICTABLE_KINDS, ClientMemory
 from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.clients.unauthenticated import Evictable, UnauthenticatedClients
@@ -23,6 +23,7 @@ from starling.cluster.node.world import Link, PortKind, World
 from starling.cluster.server.host import SocketState
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SESSION_BYTES, Kind, Session
+from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
@@ -65,6 +66,12 @@ class OpenConnection(Evictable, Protocol):
     def unsent_bytes(self) -> int: ...
 
     def socket_state(self) -> SocketState: ...
+
+    def held_bytes(self) -> int: ...
+
+    def is_delivered(self) -> bool: ...
+
+    def close_link(self) -> None: ...
 
     def disconnect(self) -> None: ...
 
@@ -298,12 +305,30 @@ class Clients:
             self.host.log("verbose", "Closing idle client")
             session.close()
 
-    def close_all(self) -> None:
-        """Closes all connections at shutdown, each after its last reply."""
+    def stop(self) -> list[OpenConnection]:
+        """Runs no more requests, and returns the connections whose replies are worth waiting for."""
         self.is_stopping = True
+        self.write_acks.release(abort=True)
+        awaited = []
         for connection in self:
             connection.close()
+            if _is_application(connection.session):
+                awaited.append(connection)
+            else:
+                connection.close_link()
+        return awaited
 
-    def is_closed_by_exit(self, session: Session) -> bool:
-        """The caller of SHUTDOWN takes the end of its connection to mean that it can start the node again."""
-        return self.is_stopping and session.last_command == "shutdown"
+    def need_other_nodes(self) -> bool:
+        """Whether a reply would be lost if this node left the cluster now. Relays drop a node that has."""
+        for connection in self:
+            session = connection.session
+            awaits_peers = session.waiting is not None and session.waiting.reason is WaitReason.PEERS
+            is_in_tunnel = session.origin.is_relayed and connection.unsent_bytes()
+            if _is_application(session) and (awaits_peers or is_in_tunnel or connection.held_bytes()):
+                return True
+        return False
+
+
+def _is_application(session: Session) -> bool:
+    is_known = session.authenticated and not session.origin.is_sentinel
+    return is_known and session.kind in EVICTABLE_KINDS and not session.monitors

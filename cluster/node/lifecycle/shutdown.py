@@ -1,5 +1,5 @@
-"""Graceful shutdown: optionally fails over to a replica, waits for replicas to catch up, saves the data and
-stops the node.
+"""Graceful shutdown: optionally fails over to a replica, waits for replicas to catch up, saves the data,
+delivers the last replies and stops the node.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.core.failover.manual import TIMEOUT_MS
-from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
@@ -18,6 +18,8 @@ from starling.cluster.replication.primary import WAIT_BGSAVE
 from starling.cluster.spec.options import ServerOptions
 
 _POLL_MS = 10
+_DRAIN_MIN_MS = 500
+"""The time for the last replies if replicas have used up shutdown-timeout."""
 _OVERDUE_MS = 2000
 """If a failover to a replica before shutdown is this far past its deadline, the shutdown continues without
 it. That happens only if one of the failover's timer callbacks raised.
@@ -29,7 +31,7 @@ class ShutdownHost(HandoverHost, Protocol):
 
     options: ServerOptions
     service: Service
-    write_acks: WriteAcks
+    clients: Clients
     persistence: Persistence
 
     @property
@@ -37,7 +39,7 @@ class ShutdownHost(HandoverHost, Protocol):
 
     def close_data_files(self, *, has_snapshot: bool) -> None: ...
 
-    def stop(self, exit_code: int) -> None: ...
+    def stop(self, exit_code: int, drain_ms: int) -> None: ...
 
 
 class Shutdown:
@@ -48,14 +50,14 @@ class Shutdown:
         self._handover = Handover(node)
         self._is_waiting = False
         self._timer: Timer | None = None
-        self._deadline_ms = 0
+        self._deadline_ms = self._timeout_ms = 0
         self._save: bool | None = None
         self._force = self._awaits_script = False
         self._abort_callbacks: list[Callable[[], None]] = []
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a shutdown is waiting for replicas or for a script."""
+        """Whether a shutdown is waiting for replicas, clients or a script."""
         return self._is_waiting
 
     @property
@@ -79,8 +81,8 @@ class Shutdown:
         self._save, self._force = save, force
         node.log("warning", "User requested shutdown...")
         node.service.stopping()
-        timeout_ms = 0 if now else node.options.shutdown_timeout * 1000
-        self._deadline_ms = node.world.now_ms() + timeout_ms
+        self._timeout_ms = 0 if now else node.options.shutdown_timeout * 1000
+        self._deadline_ms = node.world.now_ms() + self._timeout_ms
         if failover and node.core is not None and node.core.slot_map.can_be_failed_over():
             # The handover gets the full manual failover timeout, even if shutdown-timeout is shorter.
             deadline_ms = max(self._deadline_ms, node.world.now_ms() + TIMEOUT_MS)
@@ -98,16 +100,23 @@ class Shutdown:
         node = self._node
         if self._timer is not None:
             self._timer.cancel()
-        if node.world.now_ms() >= self._deadline_ms or not self._lagging():
+        if not self._must_wait():
             return self._finish()
-        self._pause_for("replicas")
-        node.replication.ask_for_acks()
+        self._pause_for("replicas" if self._lagging() else "clients")
+        if self._lagging():
+            node.replication.ask_for_acks()
         self._poll_replicas()
         return None
 
+    def _must_wait(self) -> bool:
+        # Clients get only half of the time before the final save, which a service manager may cut short.
+        is_early = 2 * self.left_ms > self._timeout_ms
+        return bool(self.left_ms and self._lagging()) or (is_early and self._node.clients.need_other_nodes())
+
     def _pause_for(self, what: str) -> None:
         self._is_waiting = True
-        self._node.server.pause("shutdown", FOREVER_MS, everything=self._node.write_acks.is_on)
+        everything = self._node.write_acks.is_on and self._node.replication.primary is None
+        self._node.server.pause("shutdown", FOREVER_MS, everything=everything)
         self._node.log("notice", f"Waiting for {what} before shutting down.")
 
     def _stop_awaiting_script(self) -> None:
@@ -152,7 +161,7 @@ class Shutdown:
         ]
 
     def _poll_replicas(self) -> None:
-        if self._lagging() and self._node.world.now_ms() < self._deadline_ms:
+        if self._must_wait():
             self._timer = self._node.world.call_at(self._node.world.now_ms() + _POLL_MS, self._poll_replicas)
         else:
             self._finish()
@@ -165,6 +174,7 @@ class Shutdown:
             self._pause_for("a script")
             node.engine.when_idle(self._stop_awaiting_script)
             return None
+        drain_ms = min(self._timeout_ms, max(self.left_ms, _DRAIN_MIN_MS))
         try:
             self._log_lag()
             node.persistence.rdb.stop()
@@ -178,7 +188,7 @@ class Shutdown:
             self._cancel()
             return failure
         node.close_data_files(has_snapshot=self._wants_save)
-        node.stop(0)
+        node.stop(0, drain_ms)
         node.log("warning", "Redis is now ready to exit, bye bye...")
         return None
 

@@ -16,7 +16,13 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from starling.cluster.node.os.readiness import READING, WRITING, has_hung_up, new_poll_set
+from starling.cluster.node.os.readiness import (
+    READING,
+    WRITING,
+    has_hung_up,
+    has_unacknowledged_output,
+    new_poll_set,
+)
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
 from starling.cluster.node.runtime.link_output import LinkOutput
@@ -374,6 +380,10 @@ class SocketLink(LinkOutput):
         # CLIENT LIST asks for every client, and the constructor of a NamedTuple is interpreted.
         state = self._descriptor, unsent_writes, is_reading, retained_bytes, has_output
         return _new_tuple(SocketState, state)
+
+    def is_flushed(self) -> bool:
+        is_open_tcp = self._endpoint is not None and self.local_address[1]
+        return not (self._queue or (is_open_tcp and has_unacknowledged_output(self._descriptor)))
 
     def is_closing(self) -> bool:
         """Asks the kernel, because the end may wait behind other input, or later in this batch."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import select
 import selectors
+import termios
 from typing import Final, Protocol
 
 READING: Final = select.POLLIN
@@ -69,6 +71,16 @@ def new_poll_set() -> PollSet:
     if MULTIPLEXING_API == "epoll":
         return select.epoll()
     return SelectorPollSet()
+
+
+def has_unacknowledged_output(descriptor: int) -> bool:
+    """Returns whether a TCP socket has data to send, and was not reset. Only Linux reports that."""
+    poll = select.poll()
+    poll.register(descriptor, select.POLLERR)
+    try:
+        return any(fcntl.ioctl(descriptor, termios.TIOCOUTQ, bytes(4))) and not poll.poll(0)
+    except OSError:
+        return False
 
 
 def has_hung_up(descriptor: int) -> bool:

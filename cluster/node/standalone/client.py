@@ -24,6 +24,7 @@ class ClientOwner(Protocol):
     """What a client needs from StandalonePort, which documents the methods."""
 
     world: World
+    is_stopping: bool
     unauthenticated: dict[StandaloneClient, None]
 
     def arrived(self, client: StandaloneClient) -> None: ...
@@ -71,6 +72,12 @@ class StandaloneClient:
     def abort(self) -> None:
         self.link.abort()
         self._leave()
+
+    def is_delivered(self) -> bool:
+        return self._offered is None and self.link.is_flushed()
+
+    def close_link(self) -> None:
+        self.link.close()
 
     def _release(self) -> None:
         held, self._held = self._held, b""
@@ -143,9 +150,11 @@ class StandaloneClient:
     def stream_closed(self, reason: str) -> None:
         if self.is_closed:
             return
+        self._offered = None
         if self._stream is None:
-            self._offered = None
             self.owner.returned(self)
+        elif self.owner.is_stopping:
+            self.link.resume_reading()
         elif reason and self.link.unsent_bytes():
             self.link.abort()
         else:

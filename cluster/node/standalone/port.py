@@ -42,6 +42,7 @@ class StandalonePort(ABC):
         self._member_ids = core.members.ids
         self._incoming: list[PrimaryEnd] = []
         self._timer: Timer | None = None
+        self.is_stopping = False
         self.reset_statistics()
 
     def reset_statistics(self) -> None:
@@ -123,7 +124,8 @@ class StandalonePort(ABC):
 
     def _accept_stream(self, proven_key: bytes, by_tls: bool, path: tuple[Address, ...]) -> Endpoint | None:
         self._revoke_removed_members()
-        return self._connection_for(by_tls, path) if proven_key == self._core.settings.relay_key else None
+        is_welcome = proven_key == self._core.settings.relay_key and not self.is_stopping
+        return self._connection_for(by_tls, path) if is_welcome else None
 
     # Clients
 
@@ -133,7 +135,9 @@ class StandalonePort(ABC):
 
     def arrived(self, client: StandaloneClient) -> None:
         """Called when a client has connected."""
-        if self._admits():
+        if self.is_stopping:  # Its TLS handshake began earlier.
+            client.refuse(b"")
+        elif self._admits():
             self._serve_here(client)
         elif refusal := self._refusal(client):
             self._clients.refused += 1
@@ -173,12 +177,14 @@ class StandalonePort(ABC):
         for clients in (self._waiting, self._unoffered, self._relayed, self.unauthenticated):
             clients.pop(client, None)
 
-    def close(self) -> None:
-        """Disconnects the waiting and relayed clients at shutdown."""
+    def stop(self) -> list[StandaloneClient]:
+        """Takes no more requests, and returns the relayed clients, whose replies are still to come."""
+        self.is_stopping = True
         for client in list(self._waiting):
             client.refuse(b"")
         for client in self._relayed:
-            client.link.close()
+            client.peer_closed()  # The primary then cancels a blocked command, or sends what that has popped.
+        return list(self._relayed)
 
     def _dispatch(self) -> None:
         """Passes the waiting clients to the primary, if there is one."""

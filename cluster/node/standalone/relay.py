@@ -67,32 +67,32 @@ class RelayPort(StandalonePort):
         blocked and postponed requests are retried, which would be answered with a redirect.
         """
         if not self._is_primary():
-            self._close_incoming()
             for connection in self._clients:
                 origin = connection.session.origin
                 if origin.is_standalone and not origin.by_replica_port:
-                    connection.abort()
+                    connection.disconnect()
+            for end in self._incoming:
+                if end.tunnel is None or (not end.tunnel.streams and end.tunnel.link.is_flushed()):
+                    end.abort()
         self._drop_outdated_tunnels()
 
     def _drop_outdated_tunnels(self) -> None:
         route = self._route()
         if self._outgoing is not None and self._outgoing.route != route:
             self._drain_outgoing()
-        for end in self._draining:
-            is_to_primary = route and (route.host, route.bus_port) == (end.route.host, end.route.bus_port)
-            if not (is_to_primary and end.tunnel and end.tunnel.streams):
+        owner, ends, self._draining = self._core.owners[0], self._draining, []
+        for end in ends:
+            if not (end.tunnel and end.tunnel.streams) or owner is None or owner.seems_down():
                 end.abort()
-        self._draining = [end for end in self._draining if not end.is_closed]
+            elif route and (route.host, route.bus_port) == (end.route.host, end.route.bus_port):
+                self._draining.append(end)
+            else:
+                end.tunnel.retire()  # The former primary's last replies may be under way.
 
     def _drain_outgoing(self) -> None:
         if self._outgoing is not None:
             self._draining.append(self._outgoing)
             self._outgoing, self._failure = None, ""
-
-    def _close_incoming(self) -> None:
-        for end in self._incoming:
-            end.abort()
-        self._incoming.clear()
 
     def reauthenticate(self) -> None:
         super().reauthenticate()

@@ -34,7 +34,7 @@ cdef class Stream:
     cdef public object id, peer_address, local_address, client, on_drained, on_login
     cdef Tunnel _tunnel
     cdef object _endpoint, _on_input, _output
-    cdef bint _is_connected, _is_paused, _is_end_due, _has_peer_ended
+    cdef bint _is_connected, _is_paused, _is_end_due, _has_peer_ended, _is_silent
     cdef long long _credit_bytes, _delivered_bytes, _unsent_bytes
     cdef bytearray _input
     cdef int _ending

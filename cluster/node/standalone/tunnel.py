@@ -41,6 +41,7 @@ _CREDIT_STEP_BYTES: Final = WINDOW_BYTES // 4
 _BACKLOG_BYTES_MAX: Final = 1 << 20
 """While this much waits in the tunnel's connection, data stays in its stream, where limits apply to it."""
 _RECHECK_MS: Final = 2
+_RETIRED_SILENCE_MS: Final = 250
 _HEADER_BYTES: Final = 9
 
 Address = tuple[str, int]
@@ -63,6 +64,8 @@ class Carrier(Protocol):
     def unsent_bytes(self) -> int: ...
 
     def socket_state(self) -> SocketState: ...
+
+    def is_flushed(self) -> bool: ...
 
     def is_closing(self) -> bool: ...
 
@@ -104,6 +107,15 @@ class Tunnel:
         self._stalled.clear()
         for stream in list(self.streams.values()):
             stream.finish("the tunnel was closed")
+
+    def retire(self) -> None:
+        """Sends no more requests, and closes each stream once its replies have stopped arriving."""
+        for stream in list(self.streams.values()):
+            stream.retire()
+        if self.streams:
+            self.world.call_at(self.world.now_ms() + _RETIRED_SILENCE_MS, self.retire)
+        else:
+            self.abort()
 
     def signal(self, stream_id: int, kind: int, value: int = 0) -> None:
         """Sends a frame that has no payload."""
@@ -198,6 +210,8 @@ class Stream:
         self._endpoint: Endpoint | None = endpoint
         self._on_input: Callable[[bytes], None] | None = endpoint.received
         self._is_connected = self._is_paused = self._has_peer_ended = False
+        self._is_silent = False
+        """Whether nothing has been delivered since the last retire()."""
         self._credit_bytes = self._delivered_bytes = self._unsent_bytes = 0
         # An empty deque takes 600 bytes, and most streams never need one.
         self._output: deque[memoryview] | None = None
@@ -235,6 +249,9 @@ class Stream:
         if output and isinstance(buffer := output[0].obj, bytearray):
             retained_bytes = len(buffer) - len(output[0])  # The sent part stays in memory with the rest.
         return SocketState(descriptor, len(output), not self._is_paused, retained_bytes)
+
+    def is_flushed(self) -> bool:
+        return not self._unsent_bytes and self._tunnel.link.is_flushed()
 
     def is_closing(self) -> bool:
         if self._ending == CLOSE or self._has_peer_ended or self._tunnel.link.is_closing():
@@ -283,6 +300,12 @@ class Stream:
                 world.call_at(world.now_ms(), self._read)
 
     # Called by the tunnel
+
+    def retire(self) -> None:
+        if self._is_silent or not self._is_connected:
+            self.abort()
+        self.end()
+        self._is_silent = not self._is_paused
 
     def arrived(self, data: bytes) -> None:
         if self._is_paused or self._input:
@@ -356,6 +379,7 @@ class Stream:
                 self.finish("")
 
     def _deliver(self, data: bytes) -> None:
+        self._is_silent = False
         self._delivered_bytes += len(data)
         if self._delivered_bytes >= _CREDIT_STEP_BYTES:
             self._tunnel.signal(self.id, CREDIT, self._delivered_bytes)

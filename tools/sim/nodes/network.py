@@ -289,6 +289,9 @@ class SimLink:
         """The peer's port stands in for a descriptor."""
         return SocketState(self.peer_address[1], int(self._unsent > 0), not self._paused)
 
+    def is_flushed(self) -> bool:
+        return not self._unsent or self._closed
+
     def is_closing(self) -> bool:
         return self._closing or self._got_fin or self._got_reset
 

@@ -39,6 +39,9 @@ class _Pipe:
     def socket_state(self) -> SocketState:
         return SocketState()
 
+    def is_flushed(self) -> bool:
+        return not self._pieces
+
     def is_closing(self) -> bool:
         return False
 

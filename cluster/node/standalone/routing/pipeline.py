@@ -338,7 +338,8 @@ class Pipeline:
 
     def _time_out(self, request: Request, now_ms: int) -> bool:
         is_lasting = request.obstacle.startswith(_LASTING)
-        limit_ms = _BRIEF_WAIT_MS if is_lasting else self._tunnels.server.options.standalone_wait_ms
+        is_brief = is_lasting or self._tunnels.clients.is_stopping
+        limit_ms = _BRIEF_WAIT_MS if is_brief else self._tunnels.server.options.standalone_wait_ms
         if request.obstacle not in self.overdue:
             if now_ms - request.waiting_since_ms < limit_ms:
                 return False

@@ -45,6 +45,7 @@ class Tunnels:
 
     def __init__(self, clients: Clients, core: Core, accept_own: Accept) -> None:
         self.world, self.server, self.core = clients.host.world, clients.server, core
+        self.clients = clients
         self.timeouts = 0
         """How many requests no node has taken in time."""
         self._accept_own = accept_own
