@@ -329,7 +329,7 @@ class Directives:
     `{config-file}`."""
     ignore_warnings = Text()
     shutdown_timeout = Integer(10)
-    """Seconds that a shutdown waits for replicas to catch up or take over."""
+    """Seconds that a shutdown waits for replicas to catch up or take over, and to deliver its replies."""
     shutdown_on_sigint = Choice(*_SHUTDOWN_MODES, newer="safe", combines=True, check=_shutdown_modes)
     """SHUTDOWN options to use on SIGINT. See `shutdown-on-sigterm`."""
     shutdown_on_sigterm = Choice(*_SHUTDOWN_MODES, newer="safe", combines=True, check=_shutdown_modes)
