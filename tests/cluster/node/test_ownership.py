@@ -49,7 +49,7 @@ LOWER_LAYER_HOOKS = {
     "replication/data_check.py": "replication.on_marker",
     "replication/replicas.py": "engine.on_ack replication.applied_database replication.describe_data "
     "replication.on_outgoing replication.on_synced",
-    "standalone/routing/port.py": "buffers.routed_bytes",
+    "standalone/routing/port.py": "buffers.tunnel_bytes",
 }
 """The World and the state below the node exist before any part, so one module sets each of their hooks."""
 
