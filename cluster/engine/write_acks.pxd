@@ -6,10 +6,15 @@ from starling.cluster.engine.replica_progress cimport Progress, ReplicaProgress
 from starling.cluster.replication.primary cimport Replica
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
-from starling.cluster.session.session cimport Session
+from starling.cluster.session.session cimport Connection, Session
 from starling.protocol.reused_lists cimport holds
 
 cdef object _NORMAL, _PUBSUB
+
+
+cdef class WaitingConnection(Connection):
+    cpdef send(self)
+    cpdef release(self, bint abort=*)
 
 
 @cython.final
@@ -38,6 +43,7 @@ cdef class WriteAcks:
     cpdef long long read_lease_ends_ms(self) except *
     cpdef wait(self, object connection)
     cpdef forget(self, object connection)
+    @cython.locals(connection=WaitingConnection)
     cpdef release(self, bint abort=*)
     cpdef bint wants_acks(self) except -1
     cpdef bint acked(self, Replica replica, long long offset) except -1

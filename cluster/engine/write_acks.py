@@ -38,8 +38,6 @@ cases all connected replicas count as in sync.
 
 from __future__ import annotations
 
-from typing import Protocol
-
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.migration_records import HANDED_OVER
@@ -49,7 +47,7 @@ from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.session import Connection, Kind, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
 from starling.protocol.reused_lists import holds
@@ -74,13 +72,17 @@ def is_unused(server: Server) -> bool:
     return not (core.importing or server.replication.replicas)
 
 
-class WaitingConnection(Protocol):
-    """A client connection whose replies wait until replicas acknowledge the writes they depend on."""
+class WaitingConnection(Connection):
+    """A client connection whose replies wait until the replicas have the writes that they depend on."""
+
+    def send(self) -> None:
+        """Sends the replies that are ready."""
 
     def release(self, abort: bool = False) -> None:
         """Sends the delayed replies that are acknowledged. With `abort`, the rest become errors."""
 
-    def held_bytes(self) -> int: ...
+    def held_bytes(self) -> int:
+        return 0
 
 
 class WriteAcks:
@@ -240,7 +242,7 @@ class WriteAcks:
 
     def release(self, abort: bool = False) -> None:
         """Makes each waiting connection send its acknowledged replies. With `abort`, the rest are errors."""
-        for connection in list(self._waiting):
+        for connection in [each for each in self._waiting]:  # noqa: C416 - list() needs an iterator
             connection.release(abort)
 
     # Acknowledgements from replicas

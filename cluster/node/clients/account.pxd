@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.node.clients.replies cimport ReplyQueue
 from starling.cluster.node.clients.requests cimport RequestQueue
 from starling.cluster.node.clients.router cimport RequestRouter
+from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.session.session cimport Session
 from starling.protocol.resp.large_bulks cimport is_large
 
@@ -15,11 +16,11 @@ cdef class MemoryAccount:
     cdef RequestQueue _requests
     cdef ReplyQueue _replies
     cdef RequestRouter _router
-    cdef object _buffers, _link, _link_unsent_bytes, _shared
+    cdef LinkOutput _output
+    cdef object _buffers, _link, _shared
     cdef Py_ssize_t written_bytes, delayed_bytes
 
     cdef Py_ssize_t input_bytes(self) except -1
-    @cython.locals(size=Py_ssize_t)
     cdef Py_ssize_t unsent_bytes(self) except -1
     cdef Py_ssize_t routed_reply_bytes(self) except -1
     @cython.locals(size=Py_ssize_t)

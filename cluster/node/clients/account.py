@@ -7,6 +7,7 @@ from typing import Final
 from starling.cluster.node.clients.replies import ReplyQueue
 from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
+from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link
 from starling.cluster.server.buffers import SLACK_SHARE, Buffers, SharedOutput
 from starling.cluster.session.session import Kind, Session
@@ -31,7 +32,7 @@ class MemoryAccount:
     ) -> None:
         self._buffers, self._session, self._link = buffers, session, link
         self._requests, self._replies, self._router = requests, replies, router
-        self._link_unsent_bytes = link.unsent_bytes
+        self._output = output_of(link)
         self._shared: SharedOutput | None = None
         self.written_bytes = 0
         self.delayed_bytes = 0
@@ -41,8 +42,7 @@ class MemoryAccount:
         return self._requests.size_bytes() + (0 if self._router is None else self._router.request_bytes())
 
     def unsent_bytes(self) -> int:
-        size = self._link_unsent_bytes()
-        return size + self.delayed_bytes
+        return self._output.unsent_bytes() + self.delayed_bytes
 
     def routed_reply_bytes(self) -> int:
         return 0 if self._router is None else self._router.reply_bytes() + self._replies.held_bytes
@@ -100,7 +100,7 @@ class MemoryAccount:
     def shared_output(self) -> SharedOutput:
         """Returns the record of the large strings that are still unsent."""
         shared = self._shared = self._shared or SharedOutput(self._buffers)
-        unsent = self._link_unsent_bytes()
+        unsent = self._output.unsent_bytes()
         # A link reports no unsent bytes before it has tried to send them.
         if unsent or not self._link.socket_state().has_output:
             shared.forget_until(self.written_bytes - unsent)

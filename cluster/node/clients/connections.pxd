@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.engine.ack_requirement cimport AckRequirement
 from starling.cluster.engine.engine cimport Engine
-from starling.cluster.engine.write_acks cimport WriteAcks
+from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
 from starling.cluster.node.clients.account cimport MemoryAccount
 from starling.cluster.node.clients.addresses cimport format_address
 from starling.cluster.node.clients.output_limit cimport OutputLimit, counted_reply_bytes
@@ -10,18 +10,21 @@ from starling.cluster.node.clients.registry cimport Clients
 from starling.cluster.node.clients.replies cimport ReplyQueue
 from starling.cluster.node.clients.requests cimport RequestQueue
 from starling.cluster.node.clients.router cimport RequestRouter
+from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.server.context cimport Context
-from starling.cluster.session.session cimport Connection, Session
+from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.large_bulks cimport is_large
 from starling.protocol.resp.primitives cimport trimmed
 
 cdef long long BACKED_UP_BYTES, HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS, UNPARSED_BYTES_PAUSE
 cdef object _REPLICA, _OPEN, _ENDED, _CLOSING
+cdef object _LATER, _NO_REPLY
+cdef list _NO_ARGUMENTS
 cdef tuple _READING, _WAITING
 
 
-cdef class ClientConnection(Connection):
+cdef class ClientConnection(WaitingConnection):
     cdef readonly Session session
     cdef readonly MemoryAccount account
     cdef public long long last_read_ms
@@ -30,8 +33,9 @@ cdef class ClientConnection(Connection):
     cdef readonly RequestQueue _requests
     cdef ReplyQueue _replies
     cdef RequestRouter _router
+    cdef LinkOutput _output
     cdef OutputLimit _output_limit
-    cdef object _state, _origin, _link, _link_write, _timer
+    cdef object _state, _origin, _link, _timer
     cdef bint _is_in_turn, _is_yielding, _is_paused, _is_limited
     cdef long long _began_offset, _timer_ms, _unsent_before_bytes
     cdef object __weakref__

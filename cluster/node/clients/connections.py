@@ -12,6 +12,7 @@ from typing import Final, Protocol, cast
 
 from starling.cluster.engine.routed import CANCEL, CONTROL
 from starling.cluster.engine.sentinel_checks import SUBSCRIPTIONS_MAX
+from starling.cluster.engine.write_acks import WaitingConnection
 from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.clients.output_limit import (
@@ -27,11 +28,12 @@ from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.clients.states import TRANSITIONS, Event, State
+from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link, Timer
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import SocketState
-from starling.cluster.session.session import Connection, Kind
+from starling.cluster.session.session import Kind
 from starling.cluster.session.waits import BLOCKS_IN_REDIS, WaitReason
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.large_bulks import is_large
@@ -52,6 +54,8 @@ RECHECK_NS: Final = 1_000_000
 _SENTINEL_LIMITS: Final = Limits(SENTINEL_BYTES_MAX, SENTINEL_BYTES_MAX, 2 * SUBSCRIPTIONS_MAX)
 # Looking up an enum member costs as much as looking up a key.
 _REPLICA, _OPEN, _ENDED, _CLOSING = Kind.REPLICA, State.OPEN, State.ENDED, State.CLOSING
+_LATER, _NO_REPLY = LATER, NO_REPLY
+_NO_ARGUMENTS: Final[list[bytes]] = []
 _READING: Final = (State.OPEN, State.WAITING, State.BLOCKED)
 _WAITING: Final = (State.WAITING, State.BLOCKED, State.ENDED_WAITING)
 
@@ -64,7 +68,7 @@ class RelayedLink(Protocol):
     def when_drained(self, callback: Callable[[], None]) -> None: ...
 
 
-class ClientConnection(Connection):
+class ClientConnection(WaitingConnection):
     """The handler of a client's link. Without a `router`, all its requests run on this node."""
 
     def __init__(self, clients: Clients, origin: ClientOrigin, router: RequestRouter | None = None) -> None:
@@ -103,7 +107,7 @@ class ClientConnection(Connection):
             link.write(refusal)
             link.close()
             return
-        self._link, self._link_write = link, link.write
+        self._link, self._output = link, output_of(link)
         clients.server.clock.refresh()
         session = self.session = clients.engine.open(
             format_address(link.peer_address), format_address(local_address), self.deliver, self._kill
@@ -297,7 +301,7 @@ class ClientConnection(Connection):
         if self._began_offset < 0:
             # The arguments would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
-            context.argv = []
+            context.argv = _NO_ARGUMENTS
 
     def _serve_until(self, ends_ns: int) -> None:
         session, requests, router, engine = self.session, self._requests, self._router, self._clients.engine
@@ -315,7 +319,7 @@ class ClientConnection(Connection):
                 return
             self._began_offset = session.write_offset
             reply = engine.serve(session, argv)
-            if reply is not LATER:
+            if reply is not _LATER:
                 self._add_reply(reply, argv)
             elif self._began_offset >= 0:
                 self.wait_changed()
@@ -384,7 +388,7 @@ class ClientConnection(Connection):
             self._requests.reader.authenticated = session.authenticated
         if self._router is not None and self._router.after_engine():
             replies.pending.append(None)
-        if reply is NO_REPLY:
+        if reply is _NO_REPLY:
             return
         need = None
         if clients.write_acks.is_on and self._router is None:
@@ -482,7 +486,7 @@ class ClientConnection(Connection):
         if self.session.kind is _REPLICA:
             traffic.bytes_written_to_replicas += size
         self.account.written_bytes += size
-        self._link_write(data)
+        self._output.write(data)
         if self.account.unsent_bytes():
             self.check_output()
 

@@ -1,12 +1,13 @@
 cimport cython
 
 from starling.cluster.engine.engine cimport Engine
-from starling.cluster.engine.write_acks cimport WriteAcks
+from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
 from starling.cluster.node.clients.addresses cimport is_local
 from starling.cluster.node.clients.memory cimport ClientMemory
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.server.server cimport Server
 from starling.protocol.resp.reader cimport Limits
+from starling.protocol.reused_lists cimport drop_all
 
 
 @cython.final
@@ -22,12 +23,13 @@ cdef class Clients:
     cdef public bint is_stream_due, is_in_batch, is_stopping
     cdef public long long reply_bytes_max, checked_ns
     cdef object _after_requests
-    cdef list _stream_waiters
+    cdef list _stream_waiters, _spare_waiters
     cdef dict _unblocked
     cdef dict __dict__
     cdef object __weakref__
 
     cpdef wait_for_stream(self, object connection)
+    @cython.locals(connection=WaitingConnection, connections=list, spare=list)
     cpdef stream_flushed(self)
     cdef bytes refusal(self, object origin, object link)
     cdef bint _admit(self, object origin) except -1

@@ -28,6 +28,7 @@ from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.reader import Limits
+from starling.protocol.reused_lists import drop_all
 
 CHECKED_AT_ONCE = 400
 """How many connections the periodic check handles per loop iteration, in about a millisecond."""
@@ -109,6 +110,8 @@ class Clients:
         the write.
         """
         self._stream_waiters: list[OpenConnection] = []
+        self._spare_waiters: list[OpenConnection] | None = None
+        """An empty list, which takes turns with `_stream_waiters`."""
         self._checks: Iterator[bool] | None = None
         self.checked_ns = 0
         """The monotonic time of the last check that this node did not lose its slots while it was suspended
@@ -256,9 +259,12 @@ class Clients:
     def stream_flushed(self) -> None:
         """Sends the replies that were held back until the replicas had been sent the replication stream."""
         self.is_stream_due = False
-        connections, self._stream_waiters = self._stream_waiters, []
+        spare, self._spare_waiters = self._spare_waiters, None
+        connections, self._stream_waiters = self._stream_waiters, [] if spare is None else spare
         for connection in connections:
             connection.send()
+        drop_all(connections)
+        self._spare_waiters = connections
 
     def tick(self) -> None:
         """Closes idle clients, enforces soft output limits and samples traffic rates.

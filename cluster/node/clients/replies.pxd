@@ -6,6 +6,7 @@ from starling.protocol.resp.builder cimport ReplyBuilder
 from starling.protocol.resp.large_bulks cimport References
 from starling.protocol.resp.primitives cimport new_buffer
 from starling.protocol.resp.writer cimport encode
+from starling.protocol.reused_lists cimport drop_first
 
 cdef Py_ssize_t _CHUNK_OVERHEAD_BYTES
 

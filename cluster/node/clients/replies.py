@@ -11,6 +11,7 @@ from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.types import Push, Reply
 from starling.protocol.resp.writer import encode
+from starling.protocol.reused_lists import drop_first
 
 _CHUNK_OVERHEAD_BYTES: Final = 448
 """The approximate memory of a pending chunk beyond its bytes. It is nearly all that a held +OK takes."""
@@ -104,7 +105,7 @@ class ReplyQueue:
                 self.held_bytes -= _CHUNK_OVERHEAD_BYTES + chunk.size_bytes()
                 self.held_reference_bytes -= chunk.references.size_bytes
             count += 1
-        del self.pending[:count]
+        drop_first(self.pending, count)
 
     def _append(self, chunk: Chunk) -> None:
         ready = self.ready

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from starling.cluster.node.world import Link
+from typing import Protocol
+
+
+class Writable(Protocol):
+    """The part of `Link` that is needed here."""
+
+    def write(self, data: bytes | bytearray, /) -> None: ...
+
+    def unsent_bytes(self) -> int: ...
 
 
 class LinkOutput:
@@ -16,7 +24,7 @@ class LinkOutput:
 
 
 class _Adapter(LinkOutput):
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: Writable) -> None:
         self._link = link
 
     def write(self, data: bytes | bytearray) -> None:
@@ -26,5 +34,5 @@ class _Adapter(LinkOutput):
         return self._link.unsent_bytes()
 
 
-def output_of(link: Link) -> LinkOutput:
+def output_of(link: Writable) -> LinkOutput:
     return link if isinstance(link, LinkOutput) else _Adapter(link)

@@ -1,11 +1,12 @@
 cimport cython
 
+from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.node.standalone.frames cimport decode_header, encode_frame
 
 cdef int DATA, CREDIT
 cdef Py_ssize_t FRAME_BYTES_MAX, _CREDIT_STEP_BYTES, _HEADER_BYTES
 
-cdef class Stream
+cdef class Stream(LinkOutput)
 
 
 @cython.final
@@ -15,7 +16,8 @@ cdef class Tunnel:
     cdef public dict streams
     cdef public bint is_closed, is_backed_up
     cdef public int silent_ticks
-    cdef object _link_write, _accept, _last_id
+    cdef LinkOutput _link_output
+    cdef object _accept, _last_id
     cdef bytes _partial
     cdef Py_ssize_t _unchecked_bytes
     cdef dict _stalled
@@ -29,8 +31,7 @@ cdef class Tunnel:
     cpdef received(self, bytes data)
 
 
-@cython.final
-cdef class Stream:
+cdef class Stream(LinkOutput):
     cdef public object id, peer_address, local_address, client, on_drained, on_login
     cdef Tunnel _tunnel
     cdef object _endpoint, _on_input, _output
@@ -41,7 +42,7 @@ cdef class Stream:
 
     @cython.locals(size=Py_ssize_t, fits=cython.bint)
     cpdef write(self, object data)
-    cpdef unsent_bytes(self)
+    cpdef Py_ssize_t unsent_bytes(self) except -1
     @cython.locals(twin=Stream)
     cpdef bint is_closing(self) except -1
     cpdef socket_state(self)

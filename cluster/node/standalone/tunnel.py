@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from starling.cluster.node.runtime.link_output import LinkOutput, output_of
 from starling.cluster.node.standalone.frames import decode_header, encode_frame
 from starling.cluster.node.world import Endpoint, Link, World
 from starling.cluster.server.host import SocketState
@@ -81,7 +82,7 @@ class Tunnel:
         self.link = link
         self.entry_end: Tunnel | None = None
         """The other end, if that is on this node too. It knows earlier that a client has gone."""
-        self._link_write = link.write
+        self._link_output = output_of(link)
         self._accept = accept
         self._last_id = 0
         self._partial = b""
@@ -97,7 +98,7 @@ class Tunnel:
         stream = Stream(self, self._last_id, client.peer_address, client.local_address, endpoint)
         stream.client = client
         payload = " ".join(map(str, (*client.peer_address, *client.local_address, int(by_tls)))).encode()
-        self._link_write(encode_frame(stream.id, OPEN, len(payload), payload))
+        self._link_output.write(encode_frame(stream.id, OPEN, len(payload), payload))
         return stream
 
     def abort(self) -> None:
@@ -119,11 +120,11 @@ class Tunnel:
 
     def signal(self, stream_id: int, kind: int, value: int = 0) -> None:
         """Sends a frame that has no payload."""
-        self._link_write(encode_frame(stream_id, kind, value, b""))
+        self._link_output.write(encode_frame(stream_id, kind, value, b""))
 
     def send(self, stream_id: int, data: bytes | bytearray | memoryview) -> None:
         size = len(data)
-        self._link_write(encode_frame(stream_id, DATA, size, data))
+        self._link_output.write(encode_frame(stream_id, DATA, size, data))
         self._unchecked_bytes += size
         if self._unchecked_bytes >= FRAME_BYTES_MAX:
             self._unchecked_bytes = 0
@@ -192,7 +193,7 @@ class Tunnel:
         stream.signalled(CREDIT, WINDOW_BYTES)
 
 
-class Stream:
+class Stream(LinkOutput):
     """One client's connection inside a tunnel. It is a `Link`, whose addresses are the client's own."""
 
     def __init__(

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from starling.cluster.node.runtime.link_output import LinkOutput
 from starling.cluster.node.standalone.tunnel import Accept, Tunnel
 from starling.cluster.node.world import World
 from starling.cluster.server.host import SocketState
 
 
-class _Pipe:
+class _Pipe(LinkOutput):
     """A `Carrier` that collects its output in memory. The windows of the streams limit that."""
 
     peer_address = ("127.0.0.1", 0)
