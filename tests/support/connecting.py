@@ -80,9 +80,9 @@ def exchange(port: int, data: bytes) -> bytes:
     with socket.create_connection((HOST, port), timeout=20) as connection:
         try:
             stream = (
-                _PlainStream(connection) if (tls := certificates()) is None else _TlsStream(connection, tls)
+                PlainStream(connection) if (tls := certificates()) is None else TlsStream(connection, tls)
             )
-            stream.send_and_half_close(data)
+            stream.send(data, half_close=True)
             while chunk := stream.receive():
                 received += chunk
         except TimeoutError:
@@ -92,19 +92,20 @@ def exchange(port: int, data: bytes) -> bytes:
     return received
 
 
-class _PlainStream:
+class PlainStream:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
 
-    def send_and_half_close(self, data: bytes) -> None:
+    def send(self, data: bytes, *, half_close: bool = False) -> None:
         self._connection.sendall(data)
-        self._connection.shutdown(socket.SHUT_WR)
+        if half_close:
+            self._connection.shutdown(socket.SHUT_WR)
 
     def receive(self) -> bytes:
         return self._connection.recv(_CHUNK)
 
 
-class _TlsStream:
+class TlsStream:
     """A TLS connection over memory BIOs, because SSLSocket cannot half-close and keep reading."""
 
     def __init__(self, connection: socket.socket, tls: TlsFiles) -> None:
@@ -123,10 +124,11 @@ class _TlsStream:
     def _flush(self) -> None:
         self._connection.sendall(self._to_send.read())
 
-    def send_and_half_close(self, data: bytes) -> None:
+    def send(self, data: bytes, *, half_close: bool = False) -> None:
         self._tls.write(data)
-        with suppress(ssl.SSLWantReadError):
-            self._tls.unwrap()
+        if half_close:
+            with suppress(ssl.SSLWantReadError):
+                self._tls.unwrap()
         self._flush()
 
     def receive(self) -> bytes:
