@@ -198,8 +198,6 @@ def handler(request):
 
 @pytest.fixture(params=RIGS)
 def peer(request, handler):
-    if "is_closing" in request.node.name and request.param == "tunnel":
-        request.applymarker(pytest.mark.xfail(reason="It ignores END.", strict=False))
     rig = RIGS[request.param](handler, request.getfixturevalue)
     rig.until(lambda: handler.link is not None)
     rig.settle()
