@@ -37,8 +37,11 @@ class OutputLimit:
 
     def is_exceeded(self, options: ServerOptions, session: Session, pending_bytes: int, now_ms: int) -> bool:
         """Whether the output has reached the hard limit, or has stayed at the soft limit for too long."""
+        if not pending_bytes:
+            self._soft_since_ms = 0
+            return False
         hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(session)]
-        if pending_bytes and _exceeds_fixed_limit(options, session, pending_bytes):
+        if _exceeds_fixed_limit(options, session, pending_bytes):
             return True
         if hard and session.kind is Kind.REPLICA:
             # A reconnecting replica may be sent the whole backlog. With a lower limit it could never sync.
