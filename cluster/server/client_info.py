@@ -56,7 +56,8 @@ def _write_line(ctx: Context, out: InfoText, session: Session, now_ms: int) -> N
     name, lib_name, lib_version = session.name, session.lib_name, session.lib_version
     created_ms = session.created_ms
     unserved, unsent = session.connection.input_bytes(), session.connection.output_bytes()
-    descriptor, writes, is_reading = ctx.server.host.socket_state(session)[:3]
+    socket = session.connection.socket_state() or ctx.server.host.socket_state(session)
+    descriptor, writes, is_reading = socket[:3]
     is_served = session is ctx.session or session.waiting is not None
     argv_bytes = sum(map(len, session.context.argv)) if is_served else 0
     age_s = max(0, now_ms - created_ms) // 1000

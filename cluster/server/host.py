@@ -240,7 +240,8 @@ class Host(Protocol):
 
     def bus_link_count(self) -> int: ...
 
-    def socket_state(self, session: Session) -> SocketState: ...
+    def socket_state(self, session: Session) -> SocketState:
+        """Returns the socket of a session without a client connection, such as the link to our primary."""
 
     def info_fields(self, section: str) -> dict[str, str | int]:
         """Returns a new dict of an INFO section's fields from the I/O layer, such as RDB status."""

@@ -47,9 +47,6 @@ class NodeInfo:
         self.errors.count = 0
 
     def socket_state(self, session: Session) -> SocketState:
-        connection = self.clients.of(session)
-        if connection is not None:
-            return connection.socket_state()
         return self.replicas.primary_socket_state() if session.kind is Kind.PRIMARY else SocketState()
 
     def fields(self, section: str) -> dict[str, str | int]:
