@@ -290,7 +290,7 @@ def _handle_signals(world: OsWorld, node: ServerNode) -> None:
     received: list[signal.Signals] = []
 
     def end(number: signal.Signals, flags: str) -> None:
-        if not node.shutdown_manager.is_waiting:
+        if not (node.shutdown_manager.is_waiting or node.is_stopped):
             received.clear()  # Any earlier shutdown was aborted.
         if number in received and number is signal.SIGINT:
             node.log("warning", "You insist... exiting now.")

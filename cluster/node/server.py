@@ -20,7 +20,7 @@ from starling.cluster.node.cluster_parts import ClusterParts, load_cluster
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
-from starling.cluster.node.lifecycle.drain import Draining, drain
+from starling.cluster.node.lifecycle import last_replies
 from starling.cluster.node.lifecycle.health import HealthCheck
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
@@ -412,15 +412,16 @@ class ServerNode:
         self.persistence.loading.stop()
         self.background.stop()
         self.defrag.stop()
-        self._remove_files()
         self._close_ports()
         self.replicas.close()
-        clients: list[Draining] = [
-            *self.clients.stop(),
-            *(self.cluster.standalone.stop() if self.cluster else ()),
-        ]
-        deadline_ms = drain_ms and self.world.now_ms() + drain_ms
-        drain(self.world, self.log, clients, deadline_ms, partial(self.world.stop, exit_code))
+        port = self.cluster.standalone if self.cluster is not None else None
+        last_replies.deliver(self.clients, port, drain_ms, partial(self._exit, exit_code))
+
+    def _exit(self, exit_code: int) -> None:
+        self._remove_files()
+        if exit_code == 0:
+            self.log("warning", "Redis is now ready to exit, bye bye...")
+        self.world.stop(exit_code)
 
     def _remove_files(self) -> None:
         for name, kind in ((self.options.pidfile, "pid"), (self.options.unixsocket, "unix socket")):

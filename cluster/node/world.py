@@ -83,7 +83,7 @@ class Link(Protocol):
     def socket_state(self) -> SocketState: ...
 
     def is_flushed(self) -> bool:
-        """Returns whether all output has reached the peer's machine, or never can."""
+        """Returns whether all output has left this machine, or never can."""
 
     def is_closing(self) -> bool:
         """Returns whether either side has ended the connection, even if that has not been read yet."""

@@ -106,9 +106,15 @@ class Publications:
             self.disconnect_routed(self._missed_ms)
 
     def disconnect_routed(self, connected_by_ms: int) -> None:
-        for session in self._pubsub.subscribers():
-            if session.origin.router is not None and session.created_ms <= connected_by_ms:
-                session.close()
+        routed = (each for each in self._pubsub.subscribers() if each.origin.router is not None)
+        sessions = [
+            each for each in routed if each.created_ms <= connected_by_ms and not each.close_after_reply
+        ]
+        for session in sessions:
+            session.close()
+        if sessions:
+            text = f"Closed {len(sessions)} subscribers of standalone-port, which may have missed messages."
+            sessions[0].context.server.host.log("notice", text)
 
     def release(self, now_ms: int) -> None:
         """Delivers the held messages that are due, in order, and those that exceed the memory limit."""

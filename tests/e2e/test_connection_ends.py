@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import socket
 import ssl
 import struct
@@ -219,3 +220,37 @@ def test_a_clean_stop_delivers_a_long_reply_to_a_client_that_goes_on_sending(sta
         with worker.makefile("rb") as reply:
             assert len(reply.read(int(reply.readline()) + 2)) == len(job) + 2
     assert node.process.wait() == 0
+
+
+def test_a_waiting_stop_keeps_its_pid_file_and_ends_at_a_second_sigint(start: Start, tmp_path: Path) -> None:
+    node, client = ready(start, "--save", "", "--shutdown-timeout", "600", "--pidfile", str(tmp_path / "pid"))
+    client.setrange("large", 30_000_000, "x")
+    port, process = client.get_connection_kwargs()["port"], psutil.Process(node.process.pid)
+    with connecting.dial(port) as stalled, connecting.dial(port) as subscriber:
+        stalled.sendall(b"GET large\r\n")
+        subscriber.sendall(b"GET large\r\nSUBSCRIBE c\r\n")
+        assert stalled.recv(1) == b"$"
+        until("the subscription", client.pubsub_channels)
+        process.send_signal(signal.SIGINT)
+        node.wait_for("Waiting for 1 clients")
+        assert (tmp_path / "pid").exists()
+        process.send_signal(signal.SIGINT)
+        assert node.process.wait() == 1
+
+
+def test_a_hand_over_delivers_a_long_reply_to_a_client_that_goes_on_sending() -> None:
+    with Cluster(unsharded=True, node_timeout_ms=60_000, cluster_settle_ms=100) as cluster:
+        owner, job = cluster.primary_of("jobs"), b"x" * 1_000_000
+        admin = redis.Redis(owner.host, owner.port)
+        admin.rpush("jobs", *[job] * len(cluster.nodes))
+        workers = [socket.create_connection((each.host, each.standalone_port), 60) for each in cluster.nodes]
+        for worker in workers:
+            worker.sendall(b"LPOP jobs\r\n")
+            assert worker.recv(1) == b"$"
+        successor = next(each for each in cluster.nodes if each is not owner)
+        redis.Redis(successor.host, successor.port).execute_command("CLUSTER FAILOVER")
+        until("the demotion", lambda: admin.info().get("master_link_status") == "up")
+        for worker in workers:
+            worker.sendall(b"PING\r\n")
+            with worker, worker.makefile("rb") as reply:
+                assert len(reply.read()) == len(b"1000000\r\n%b\r\n" % job)

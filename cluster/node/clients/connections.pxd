@@ -18,7 +18,7 @@ from starling.protocol.resp.large_bulks cimport is_large
 from starling.protocol.resp.primitives cimport trimmed
 
 cdef long long BACKED_UP_BYTES, HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS, UNPARSED_BYTES_PAUSE
-cdef object _REPLICA, _OPEN, _ENDED, _CLOSING
+cdef object _REPLICA, _OPEN, _BLOCKED, _ENDED, _CLOSING
 cdef object _LATER, _NO_REPLY
 cdef list _NO_ARGUMENTS
 cdef tuple _READING, _WAITING
@@ -29,6 +29,7 @@ cdef class ClientConnection(WaitingConnection):
     cdef readonly MemoryAccount account
     cdef public long long last_read_ms
     cdef public object on_closed, pending_stream_bytes
+    cdef public bint lingers
     cdef Clients _clients
     cdef readonly RequestQueue _requests
     cdef ReplyQueue _replies
@@ -36,7 +37,7 @@ cdef class ClientConnection(WaitingConnection):
     cdef LinkOutput _output
     cdef OutputLimit _output_limit
     cdef object _state, _origin, _link, _timer
-    cdef bint _is_in_turn, _is_yielding, _is_paused, _is_limited
+    cdef bint _is_running, _is_yielding, _is_paused, _is_limited
     cdef long long _began_offset, _timer_ms, _unsent_before_bytes
     cdef object __weakref__
 

@@ -1,6 +1,6 @@
 """One client connection, on any port: runs its requests here or through a router, and writes the replies.
 
-states.py has its transitions. All requests of one turn are answered with one write.
+states.py has its transitions. All requests of one time slice are answered with one write.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from starling.cluster.node.clients.output_limit import (
     counted_reply_bytes,
     counts_in_full,
 )
-from starling.cluster.node.clients.registry import Clients
+from starling.cluster.node.clients.registry import GAVE_UP_MS, Clients
 from starling.cluster.node.clients.replies import ReplyQueue
 from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
@@ -53,7 +53,8 @@ RECHECK_NS: Final = 1_000_000
 """The minimum interval between two checks that this node did not lose its slots while suspended or busy."""
 _SENTINEL_LIMITS: Final = Limits(SENTINEL_BYTES_MAX, SENTINEL_BYTES_MAX, 2 * SUBSCRIPTIONS_MAX)
 # Looking up an enum member costs as much as looking up a key.
-_REPLICA, _OPEN, _ENDED, _CLOSING = Kind.REPLICA, State.OPEN, State.ENDED, State.CLOSING
+_OPEN, _BLOCKED, _ENDED, _CLOSING = State.OPEN, State.BLOCKED, State.ENDED, State.CLOSING
+_REPLICA = Kind.REPLICA
 _LATER, _NO_REPLY = LATER, NO_REPLY
 _NO_ARGUMENTS: Final[list[bytes]] = []
 _READING: Final = (State.OPEN, State.WAITING, State.BLOCKED)
@@ -79,7 +80,9 @@ class ClientConnection(WaitingConnection):
         self._replies = ReplyQueue(router)
         self._output_limit = OutputLimit()
         self._timer: Timer | None = None
-        self._is_in_turn = self._is_yielding = self._is_paused = False
+        self._is_running = self._is_yielding = self._is_paused = False
+        self.lingers = False
+        """Whether drain() closes the link."""
         self._is_limited = False
         """Whether the client is one of the registry's UnauthenticatedClients."""
         self._began_offset = -1
@@ -133,7 +136,7 @@ class ClientConnection(WaitingConnection):
 
     def received(self, data: bytes) -> None:
         clients = self._clients
-        if self._state is not _OPEN and self._state not in _READING:
+        if self._state not in _READING:
             return
         clients.traffic.reads += 1
         clients.traffic.bytes_read += len(data)
@@ -143,7 +146,7 @@ class ClientConnection(WaitingConnection):
             self._overflow()
         if clients.memory.limit_bytes:
             clients.memory.update_usage(self)
-        if self._state is not _OPEN and self._state is State.BLOCKED:
+        if self._state is _BLOCKED:
             self._check_cancel()
         self.run()
 
@@ -151,7 +154,7 @@ class ClientConnection(WaitingConnection):
         if self._state in _READING:
             self._apply(Event.END)
             if self._router is not None:
-                self._router.end_input()
+                self._router.end_input(may_resend=self._clients.now_ms() - self.last_read_ms < GAVE_UP_MS)
             self.run()
             if self._state is not _CLOSING or self._replies.pending:
                 self._clients.ended[self] = self._clients.now_ms()
@@ -190,22 +193,22 @@ class ClientConnection(WaitingConnection):
         """Runs no more requests, and closes the connection after the replies to those that have run."""
         self._apply(Event.STOP)
         if self._router is not None:
-            self._router.end_input()
+            self._router.end_input(may_resend=False)
         if self._replies.pending or self._is_paused:
             self._clients.continue_soon(self)
         self.send()
 
-    def disconnect(self) -> None:
+    def close_unanswered(self) -> None:
         """Like close(), but without the replies that still wait for other nodes."""
         self._drop_pending()
-        self.send()
+        self.close()
 
     def abort(self) -> None:
         """Closes the connection immediately."""
         if self._link is not None:
             self._link.abort()
         self._replies.drop_ready()
-        self.disconnect()
+        self.close_unanswered()
 
     def _drop_pending(self) -> None:
         self._apply(Event.STOP)
@@ -219,7 +222,7 @@ class ClientConnection(WaitingConnection):
         if self._link is not None and self._link.unsent_bytes():
             self.abort()
         elif self._router is not None:
-            self.disconnect()
+            self.close_unanswered()
         else:
             self.close()
 
@@ -237,17 +240,18 @@ class ClientConnection(WaitingConnection):
 
     def close_link(self) -> None:
         # The caller of SHUTDOWN takes the end of its connection to mean that it can start the node again.
-        if self._link is not None and self.session.last_command != "shutdown":
-            self._link.close()
+        is_caller = self.session.last_command == "shutdown" and self._clients.is_stopping
+        if self._link is not None and not is_caller:
+            (self._link.abort if self._link.unsent_bytes() else self._link.close)()
 
     # Requests
 
     def run(self) -> None:
-        """Takes a turn: runs the requests that can run, and sends the replies that are ready."""
+        """Runs requests for one time slice, and sends the replies that are ready."""
         try:
             self._run()
         except Exception as error:  # It would leave a request half served.
-            self._is_in_turn = False
+            self._is_running = False
             self.abort()
             self._clients.host.world.report_error("a connection", error)
 
@@ -255,10 +259,10 @@ class ClientConnection(WaitingConnection):
         clients, router = self._clients, self._router
         if self._link is None and self._state is State.CLOSED:
             return
-        self._is_in_turn, self._is_yielding = True, False
+        self._is_running, self._is_yielding = True, False
         if router is not None:
             router.begin(self.account.unsent_bytes() > BACKED_UP_BYTES)
-            self._replies.advance(0, 0, 0, 0)
+            self._replies.advance(0, 0, 0, 0)  # Its replies wait for acks on their own nodes.
         if not self._requests.is_drained and self._may_serve():
             self._serve_requests()
             if not clients.is_in_batch:
@@ -271,7 +275,7 @@ class ClientConnection(WaitingConnection):
             self._drop_pending()
         elif due_ms:
             self._wake_at(due_ms)
-        self._is_in_turn = False
+        self._is_running = False
         self.send()
         self._apply_limits()
 
@@ -355,7 +359,7 @@ class ClientConnection(WaitingConnection):
         self._apply(Event.BLOCK if wait is not None and wait.reason in BLOCKS_IN_REDIS else Event.WAIT)
         if self._state is State.BLOCKED:
             self._check_cancel()
-        if not self._is_in_turn and (self._is_paused or self._state is _CLOSING):
+        if not self._is_running and (self._is_paused or self._state is _CLOSING):
             self._clients.continue_soon(self)
 
     def _check_cancel(self) -> None:
@@ -375,7 +379,7 @@ class ClientConnection(WaitingConnection):
         self._add_reply(reply, context.argv)
         replication = clients.server.replication
         if self._replies.held_bytes and not replication.offset_frozen:
-            replication.on_outgoing()  # Only a flush requests acks, and that of these writes may be over.
+            replication.on_outgoing()  # Only a flush requests acks, and these writes may have had theirs.
         self._send_late()
         clients.continue_soon(self)  # The caller may be iterating over the blocked clients.
 
@@ -411,7 +415,7 @@ class ClientConnection(WaitingConnection):
 
     def write(self, data: bytes | bytearray) -> None:
         """Sends encoded bytes, such as the replication stream. A bytearray then belongs to the link."""
-        if self._is_in_turn or self._replies.ready.out is not None or self._awaits_stream():
+        if self._is_running or self._replies.ready.out is not None or self._awaits_stream():
             self._replies.buffer().extend(data)
             self.send()
         else:
@@ -441,8 +445,8 @@ class ClientConnection(WaitingConnection):
     def send(self) -> None:
         """Writes the ready replies unless they must still wait, and closes the link after the last one."""
         replies, account = self._replies, self.account
-        if self._is_in_turn:
-            account.delayed_bytes = 0  # The end of the turn decides again.
+        if self._is_running:
+            account.delayed_bytes = 0  # run() sends them when it ends.
             return
         size = replies.ready.size_bytes()
         if size >= self._clients.reply_bytes_max and not self.check_output(size - account.delayed_bytes):
@@ -462,7 +466,7 @@ class ClientConnection(WaitingConnection):
             return
         if self._link is None:
             self._clients.host.world.call_soon(self._free)
-        elif not self._clients.is_stopping:
+        elif not self.lingers:
             self._link.close()
 
     def _write_ready(self, out: bytearray) -> None:
@@ -507,7 +511,7 @@ class ClientConnection(WaitingConnection):
             self._clients.memory.update_usage(self)
 
     def _has_read_enough(self) -> bool:
-        """A blocked client is read on, because its disconnect arrives only after all of its input."""
+        """A client in BLPOP or WAIT is read on, because its disconnect arrives only after all its input."""
         if self._is_limited or self._requests.unparsed_bytes <= UNPARSED_BYTES_PAUSE:
             return self._is_limited
         if self._router is not None:

@@ -13,7 +13,8 @@ from starling.cluster.node.clients.addresses import (
     RELAYED_PROTECTED_MODE_ERROR,
     is_local,
 )
-from starling.cluster.node.clients.memory import EVICTABLE_KINDS, ClientMemory
+from starling.cluster.node.clients.drain import Draining
+from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.clients.unauthenticated import Evictable, UnauthenticatedClients
@@ -23,7 +24,6 @@ from starling.cluster.node.world import Link, PortKind, World
 from starling.cluster.server.host import SocketState
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SESSION_BYTES, Kind, Session
-from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
@@ -32,6 +32,10 @@ from starling.protocol.reused_lists import drop_all
 
 CHECKED_AT_ONCE = 400
 """How many connections the periodic check handles per loop iteration, in about a millisecond."""
+GAVE_UP_MS = 20
+"""A client that ends its input after waiting this long for a reply has timed out, unlike `nc -N`. It may have
+retried since, so its requests are not carried over to another primary.
+"""
 ENDED_GRACE_MS = 1000
 """At maxclients, a new client replaces one whose input ended this long ago. Otherwise the clients that time
 out on one hung shard would lock out those of all others.
@@ -53,8 +57,10 @@ class ClientHost(RequestHooks, Protocol):
     server: Server
 
 
-class OpenConnection(Evictable, Protocol):
+class OpenConnection(Evictable, Draining, Protocol):
     """What the registry calls on a ClientConnection, which documents the methods."""
+
+    lingers: bool
 
     def run(self) -> None: ...
 
@@ -70,11 +76,7 @@ class OpenConnection(Evictable, Protocol):
 
     def held_bytes(self) -> int: ...
 
-    def is_delivered(self) -> bool: ...
-
-    def close_link(self) -> None: ...
-
-    def disconnect(self) -> None: ...
+    def close_unanswered(self) -> None: ...
 
     def check_output(self) -> bool: ...
 
@@ -217,7 +219,7 @@ class Clients:
         self._after_requests()
 
     def continue_soon(self, connection: OpenConnection) -> None:
-        """Gives a connection a turn before the next batch of reads, as Redis does with unblocked clients."""
+        """Runs a connection before the next batch of reads, as Redis does with unblocked clients."""
         if not (self._unblocked or self.is_in_batch):
             self._schedule_continue()
         self._unblocked[connection] = None
@@ -310,31 +312,3 @@ class Clients:
         if is_idle and not self.server.import_stage.is_importer(session.id):
             self.host.log("verbose", "Closing idle client")
             session.close()
-
-    def stop(self) -> list[OpenConnection]:
-        """Runs no more requests, and returns the connections whose replies are worth waiting for."""
-        self.is_stopping = True
-        self.write_acks.release(abort=True)
-        awaited = []
-        for connection in self:
-            connection.close()
-            if _is_application(connection.session):
-                awaited.append(connection)
-            else:
-                connection.close_link()
-        return awaited
-
-    def need_other_nodes(self) -> bool:
-        """Whether a reply would be lost if this node left the cluster now. Relays drop a node that has."""
-        for connection in self:
-            session = connection.session
-            awaits_peers = session.waiting is not None and session.waiting.reason is WaitReason.PEERS
-            is_in_tunnel = session.origin.is_relayed and connection.unsent_bytes()
-            if _is_application(session) and (awaits_peers or is_in_tunnel or connection.held_bytes()):
-                return True
-        return False
-
-
-def _is_application(session: Session) -> bool:
-    is_known = session.authenticated and not session.origin.is_sentinel
-    return is_known and session.kind in EVICTABLE_KINDS and not session.monitors

@@ -15,7 +15,7 @@ class RequestRouter:
         raise NotImplementedError
 
     def begin(self, is_backed_up: bool) -> None:
-        """Begins a turn of the connection. `is_backed_up` means that the client does not read its replies."""
+        """Begins a time slice. `is_backed_up` means that the client does not read its replies."""
         raise NotImplementedError
 
     def take_reply(self, out: bytearray) -> bool:
@@ -34,7 +34,7 @@ class RequestRouter:
         raise NotImplementedError
 
     def flush(self, is_drained: bool) -> int:
-        """Ends a turn. Returns the time of the next one, 0 for none, or -1 if a reply can never come."""
+        """Sends the requests. Returns when to run again, 0 if only on input, or -1 if a reply is lost."""
         raise NotImplementedError
 
     def needs_input(self) -> bool:
@@ -55,7 +55,7 @@ class RequestRouter:
         """Returns how much of those sizes flow control allows anyway."""
         raise NotImplementedError
 
-    def end_input(self) -> None:
+    def end_input(self, *, may_resend: bool) -> None:
         """Cancels the first request that blocks, now or later."""
         raise NotImplementedError
 

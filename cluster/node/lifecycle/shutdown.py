@@ -10,6 +10,7 @@ from typing import Protocol
 from starling.cluster.core.failover.manual import TIMEOUT_MS
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
+from starling.cluster.node.lifecycle.last_replies import BRIEF_MS, need_other_nodes
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
@@ -18,8 +19,8 @@ from starling.cluster.replication.primary import WAIT_BGSAVE
 from starling.cluster.spec.options import ServerOptions
 
 _POLL_MS = 10
-_DRAIN_MIN_MS = 500
-"""The time for the last replies if replicas have used up shutdown-timeout."""
+_PUBLISH_MS = 1000
+"""How long to wait for other nodes to take published messages. Some of them may have stopped too."""
 _OVERDUE_MS = 2000
 """If a failover to a replica before shutdown is this far past its deadline, the shutdown continues without
 it. That happens only if one of the failover's timer callbacks raised.
@@ -109,9 +110,12 @@ class Shutdown:
         return None
 
     def _must_wait(self) -> bool:
+        node, left_ms = self._node, self.left_ms
+        is_publishing = node.core is not None and node.core.publication_bytes()
+        if left_ms and (self._lagging() or (is_publishing and self._timeout_ms - left_ms < _PUBLISH_MS)):
+            return True
         # Clients get only half of the time before the final save, which a service manager may cut short.
-        is_early = 2 * self.left_ms > self._timeout_ms
-        return bool(self.left_ms and self._lagging()) or (is_early and self._node.clients.need_other_nodes())
+        return 2 * left_ms > self._timeout_ms and need_other_nodes(node.clients)
 
     def _pause_for(self, what: str) -> None:
         self._is_waiting = True
@@ -174,7 +178,7 @@ class Shutdown:
             self._pause_for("a script")
             node.engine.when_idle(self._stop_awaiting_script)
             return None
-        drain_ms = min(self._timeout_ms, max(self.left_ms, _DRAIN_MIN_MS))
+        drain_ms = min(self._timeout_ms, max(self.left_ms, BRIEF_MS))
         try:
             self._log_lag()
             node.persistence.rdb.stop()
@@ -189,7 +193,6 @@ class Shutdown:
             return failure
         node.close_data_files(has_snapshot=self._wants_save)
         node.stop(0, drain_ms)
-        node.log("warning", "Redis is now ready to exit, bye bye...")
         return None
 
     def _log_lag(self) -> None:

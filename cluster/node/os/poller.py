@@ -20,7 +20,7 @@ from starling.cluster.node.os.readiness import (
     READING,
     WRITING,
     has_hung_up,
-    has_unacknowledged_output,
+    has_unsent_output,
     new_poll_set,
 )
 from starling.cluster.node.os.tls import reason_of
@@ -383,7 +383,7 @@ class SocketLink(LinkOutput):
 
     def is_flushed(self) -> bool:
         is_open_tcp = self._endpoint is not None and self.local_address[1]
-        return not (self._queue or (is_open_tcp and has_unacknowledged_output(self._descriptor)))
+        return not (self._queue or (is_open_tcp and has_unsent_output(self._descriptor)))
 
     def is_closing(self) -> bool:
         """Asks the kernel, because the end may wait behind other input, or later in this batch."""

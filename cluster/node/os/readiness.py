@@ -5,7 +5,6 @@ from __future__ import annotations
 import fcntl
 import select
 import selectors
-import termios
 from typing import Final, Protocol
 
 READING: Final = select.POLLIN
@@ -14,6 +13,8 @@ WRITING: Final = select.POLLOUT
 
 _HANG_UP: Final[int] = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
 """Linux reports a FIN as POLLRDHUP, and macOS as POLLHUP."""
+
+_SIOCOUTQNSD: Final = 0x894B
 
 MULTIPLEXING_API: Final = next(name for name in ("epoll", "kqueue", "poll") if hasattr(select, name))
 
@@ -73,12 +74,12 @@ def new_poll_set() -> PollSet:
     return SelectorPollSet()
 
 
-def has_unacknowledged_output(descriptor: int) -> bool:
+def has_unsent_output(descriptor: int) -> bool:
     """Returns whether a TCP socket has data to send, and was not reset. Only Linux reports that."""
     poll = select.poll()
     poll.register(descriptor, select.POLLERR)
     try:
-        return any(fcntl.ioctl(descriptor, termios.TIOCOUTQ, bytes(4))) and not poll.poll(0)
+        return any(fcntl.ioctl(descriptor, _SIOCOUTQNSD, bytes(4))) and not poll.poll(0)
     except OSError:
         return False
 

@@ -9,22 +9,21 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from starling.cluster.node.clients.drain import LINGER_MS, drain
+from starling.cluster.node.clients.registry import GAVE_UP_MS
 from starling.cluster.node.standalone.tunnel import Stream, Tunnel
-from starling.cluster.node.world import HalfCloseEndpoint, Link, Timer, World
+from starling.cluster.node.world import HalfCloseEndpoint, Link, World
 
 _HELD_BYTES_MAX: Final = 1 << 14
 _UNSENT_BYTES_MAX: Final = 1 << 16
 """The relay stops taking replies from the primary while this many bytes wait for the client."""
 _RECHECK_MAX_MS: Final = 250
-_LINGER_MS: Final = 60_000
-"""How long a client may take to read its last replies after the primary has closed its connection."""
 
 
 class ClientOwner(Protocol):
     """What a client needs from StandalonePort, which documents the methods."""
 
     world: World
-    is_stopping: bool
     unauthenticated: dict[StandaloneClient, None]
 
     def arrived(self, client: StandaloneClient) -> None: ...
@@ -44,16 +43,13 @@ class StandaloneClient:
     def __init__(self, owner: ClientOwner, by_tls: bool) -> None:
         self.owner = owner
         self.by_tls = by_tls
-        self.since_ms = 0
-        self.has_ended = False
-        """Whether the client has shut down its sending side."""
-        self.is_closed = False
+        self.since_ms = self._input_ms = 0
+        self.has_ended = self.has_given_up = self.is_closed = False
         self._held = b""
         self._local: HalfCloseEndpoint | None = None
         self._serve: Callable[[bytes], None] | None = None
         self._stream: Stream | None = None
         self._offered: Stream | None = None
-        self._linger: Timer | None = None
 
     def serve_here(self, connection: HalfCloseEndpoint) -> None:
         self._local, self._serve = connection, connection.received
@@ -77,7 +73,7 @@ class StandaloneClient:
         return self._offered is None and self.link.is_flushed()
 
     def close_link(self) -> None:
-        self.link.close()
+        (self.link.abort if self.link.unsent_bytes() else self.link.close)()
 
     def _release(self) -> None:
         held, self._held = self._held, b""
@@ -112,12 +108,12 @@ class StandaloneClient:
         elif self._serve is not None:
             self._serve(data)
         elif not self.is_closed:
-            self._held += data
+            self._held, self._input_ms = self._held + data, self.owner.world.now_ms()
             if len(self._held) >= _HELD_BYTES_MAX:
                 self.link.pause_reading()
 
     def peer_closed(self) -> None:
-        self.has_ended = True
+        self.has_ended, self.has_given_up = True, self.owner.world.now_ms() - self._input_ms >= GAVE_UP_MS
         if self._stream is not None:
             self._stream.end()
         elif self._local is not None:
@@ -125,8 +121,6 @@ class StandaloneClient:
 
     def closed(self, reason: str) -> None:
         self._leave()
-        if self._linger is not None:
-            self._linger.cancel()
         local, self._local = self._local, None
         if local is not None:
             local.closed(reason)
@@ -153,13 +147,11 @@ class StandaloneClient:
         self._offered = None
         if self._stream is None:
             self.owner.returned(self)
-        elif self.owner.is_stopping:
-            self.link.resume_reading()
         elif reason and self.link.unsent_bytes():
             self.link.abort()
         else:
-            self.link.close()
-            self._linger = self.owner.world.call_at(self.owner.world.now_ms() + _LINGER_MS, self.link.abort)
+            self.link.resume_reading()
+            drain(self.owner.world, {self: self.owner.world.now_ms() + LINGER_MS})
 
 
 class _Replies:

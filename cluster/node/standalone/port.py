@@ -42,7 +42,6 @@ class StandalonePort(ABC):
         self._member_ids = core.members.ids
         self._incoming: list[PrimaryEnd] = []
         self._timer: Timer | None = None
-        self.is_stopping = False
         self.reset_statistics()
 
     def reset_statistics(self) -> None:
@@ -124,7 +123,7 @@ class StandalonePort(ABC):
 
     def _accept_stream(self, proven_key: bytes, by_tls: bool, path: tuple[Address, ...]) -> Endpoint | None:
         self._revoke_removed_members()
-        is_welcome = proven_key == self._core.settings.relay_key and not self.is_stopping
+        is_welcome = proven_key == self._core.settings.relay_key and not self._clients.is_stopping
         return self._connection_for(by_tls, path) if is_welcome else None
 
     # Clients
@@ -135,7 +134,7 @@ class StandalonePort(ABC):
 
     def arrived(self, client: StandaloneClient) -> None:
         """Called when a client has connected."""
-        if self.is_stopping:  # Its TLS handshake began earlier.
+        if self._clients.is_stopping:  # Its TLS handshake began earlier.
             client.refuse(b"")
         elif self._admits():
             self._serve_here(client)
@@ -179,7 +178,6 @@ class StandalonePort(ABC):
 
     def stop(self) -> list[StandaloneClient]:
         """Takes no more requests, and returns the relayed clients, whose replies are still to come."""
-        self.is_stopping = True
         for client in list(self._waiting):
             client.refuse(b"")
         for client in self._relayed:
@@ -198,9 +196,17 @@ class StandalonePort(ABC):
 
     def _retry(self) -> None:
         self._timer = None
+        self._time_out()
+        self._dispatch()
+
+    def _is_primary_slow(self) -> bool:
+        """Whether the clients wait for nothing but an answer of the current primary."""
+        return False
+
+    def _time_out(self) -> None:
         now_ms, limit_ms = self.world.now_ms(), self._options.standalone_wait_ms
+        brief_ms = limit_ms if self._is_primary_slow() else min(ENDED_GRACE_MS, limit_ms)
         for client in list(self._waiting):
-            if now_ms - client.since_ms >= limit_ms:
+            if now_ms - client.since_ms >= (brief_ms if client.has_given_up else limit_ms):
                 self._timeouts += 1
                 client.refuse(f"-MASTERDOWN No primary is available: {self._why_unavailable()}\r\n".encode())
-        self._dispatch()

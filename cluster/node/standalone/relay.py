@@ -11,6 +11,7 @@ from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.clients.connections import ClientConnection
+from starling.cluster.node.clients.drain import LINGER_MS, drain
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.handshake import RelayEnd, Route, silence_ms
@@ -22,6 +23,10 @@ from starling.cluster.spec.client_origin import ClientOrigin
 _PUT_OFF: Final = "it is in a failover or has no in-sync replica yet"
 _DISTRUSTED: Final = "it no longer trusts this node"
 _STANDALONE: Final = ClientOrigin(is_standalone=True)
+
+
+def _needs_primary(origin: ClientOrigin) -> bool:
+    return origin.is_standalone and not origin.by_replica_port
 
 
 class RelayPort(StandalonePort):
@@ -67,10 +72,13 @@ class RelayPort(StandalonePort):
         blocked and postponed requests are retried, which would be answered with a redirect.
         """
         if not self._is_primary():
-            for connection in self._clients:
-                origin = connection.session.origin
-                if origin.is_standalone and not origin.by_replica_port:
-                    connection.disconnect()
+            leaving = [
+                each for each in self._clients if _needs_primary(each.session.origin) and not each.lingers
+            ]
+            for connection in leaving:
+                connection.lingers = True
+                connection.close_unanswered()
+            drain(self.world, dict.fromkeys(leaving, self.world.now_ms() + LINGER_MS))
             for end in self._incoming:
                 if end.tunnel is None or (not end.tunnel.streams and end.tunnel.link.is_flushed()):
                     end.abort()
@@ -93,6 +101,10 @@ class RelayPort(StandalonePort):
         if self._outgoing is not None:
             self._draining.append(self._outgoing)
             self._outgoing, self._failure = None, ""
+            self._time_out()
+
+    def _is_primary_slow(self) -> bool:
+        return self._outgoing is not None and not (self._outgoing.is_closed or self._failure)
 
     def reauthenticate(self) -> None:
         super().reauthenticate()

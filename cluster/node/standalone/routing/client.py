@@ -22,6 +22,8 @@ from starling.cluster.node.world import Link
 from starling.cluster.session.session import Kind, Session
 
 _RECHECK_MAX_MS: Final = 250
+_ENDED_RETRY_MAX_MS: Final = 25
+"""The requests of a client that may have gone must not arrive long after newer ones of other clients."""
 _BLOCKED_AFTER_MS: Final = 100
 """A command such as BLPOP counts as blocked after this time. One that is answered sooner keeps the
 backpressure, or a long pipeline of them would exceed the query buffer limit.
@@ -107,11 +109,9 @@ class RoutedClient(RequestRouter):
             self._blocked_from_ms = self._world.now_ms() + _BLOCKED_AFTER_MS
         return self._pipeline.count > 0
 
-    def end_input(self) -> None:
-        # Resent to a new primary, a command that has blocked could pop an element that nobody receives.
-        if self._is_blocked() and not self._has_ended:
-            self._pipeline.abandon_oldest()
-        self._has_ended = True
+    def end_input(self, *, may_resend: bool) -> None:
+        self._has_ended, self._pipeline.may_resend = True, may_resend
+        self._pipeline.retry_max_ms = _ENDED_RETRY_MAX_MS
 
     def flush(self, is_drained: bool) -> int:
         pipeline = self._pipeline

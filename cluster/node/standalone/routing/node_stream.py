@@ -226,12 +226,12 @@ class NodeStream:
                 self._replies.give_back(
                     request, b"MASTERDOWN The key's node does not accept this node's tunnel"
                 )
-            elif request is self._replies.begun or self._is_cancelled or self._is_abandoned(request):
+            elif request is self._replies.begun or self._is_cancelled or self._has_lost_client(request):
                 self._replies.is_truncated = True
             else:
                 self._replies.fail(request, LOST)
         self._replies.on_change()
 
-    def _is_abandoned(self, request: Request) -> bool:
+    def _has_lost_client(self, request: Request) -> bool:
         """Returns whether a blocked request's client has gone. Its later requests must not run."""
         return request.blocks() and self.link.client is not None and self.link.client.is_closing()

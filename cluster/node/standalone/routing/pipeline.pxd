@@ -11,15 +11,14 @@ cdef int _SEVERAL_SLOTS
 @cython.final
 cdef class Pipeline:
     cdef object _tunnels, _session, _link, _owners
-    cdef Request _abandoned
     cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
     cdef public dict streams
     cdef public set lost_counts
     cdef public tuple overdue
     cdef public Replies replies
-    cdef public long long count, due_ms
-    cdef public bint is_draining
+    cdef public long long count, due_ms, retry_max_ms
+    cdef public bint is_draining, may_resend
 
     cdef Py_ssize_t memory_bytes(self) except -1
     cpdef begin(self)

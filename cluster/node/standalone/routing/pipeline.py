@@ -11,10 +11,10 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.engine.routed import session_fields
-from starling.cluster.node.standalone.routing.node_stream import NodeStream, Replies
+from starling.cluster.node.standalone.routing.node_stream import LOST, NodeStream, Replies
 from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
-from starling.cluster.node.standalone.routing.tunnels import Tunnels
+from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
@@ -34,6 +34,7 @@ _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
 _POLL_MS: Final = 50
 _BRIEF_WAIT_MS: Final = 1000
+_GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
 _LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
 """The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
 
@@ -54,12 +55,14 @@ class Pipeline:
         self._owners = tunnels.core.owners
         self._owner_ids: list[str] | None = None
         self._pending: list[Request] = []
-        self._abandoned: Request | None = None
         self._unflushed: list[NodeStream] = []
         self._request_bytes = self._paused_count = 0
         self.streams: dict[str, NodeStream] = {}
         self.replies = Replies(on_change)
         self.count = self.due_ms = 0
+        self.retry_max_ms = _RETRY_MAX_MS
+        self.may_resend = True
+        """False once the client has given up. The first request that fails then ends its connection."""
         self.is_draining = False
         """Whether new requests must wait until the outstanding ones have ended."""
         self.lost_counts: set[tuple[int, ...]] = set()
@@ -197,15 +200,14 @@ class Pipeline:
         """Moves the oldest reply to `out`, and returns whether it has ended. May resend its request."""
         request = self._pending[0]
         if not (request.is_done or request.is_sent):
-            if request is self._abandoned and request.procedure is None:
-                self.replies.is_truncated = True
-                return False
             self._advance(request)
         # Only a long reply is passed on before its end, because it can then no longer become an error.
         if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
             return False
         if not request.is_done and request is not self.replies.begun and is_error(request.reply):
             return False  # Only its end shows whether the request must be resent.
+        if not self.may_resend and request.reply and request.reply[0].startswith((_GIVEN_UP, LOST), 1):
+            self._session.close_after_reply = True
         if not self._take(request, out):
             return False
         self._pending.pop(0)
@@ -214,10 +216,6 @@ class Pipeline:
         if not self.count:
             self.begin()
         return True
-
-    def abandon_oldest(self) -> None:
-        """Ends the connection at the oldest request if that would have to be resent."""
-        self._abandoned = self._pending[0]
 
     def cancel_if_blocked(self) -> None:
         """Makes the nodes that have the oldest request close their streams if it blocks."""
@@ -319,6 +317,11 @@ class Pipeline:
     def _may_retry(self, request: Request) -> bool:
         """Returns whether the next attempt is due. Otherwise schedules it, or ends the request."""
         now_ms = self._tunnels.world.now_ms()
+        if not (self.may_resend or self._awaits_same_node(request)):
+            self.replies.fail(
+                request, _GIVEN_UP + IN_PART * (request.procedure is not None and request.writes)
+            )
+            return False
         # BLPOP may have been blocked for hours since its last attempt.
         if request.blocks() and now_ms - request.retried_ms > _BRIEF_WAIT_MS:
             request.retries = 0
@@ -328,7 +331,7 @@ class Pipeline:
             if self._time_out(request, now_ms):
                 return False
             waited_ms = request.retried_ms - request.waiting_since_ms
-            due_ms = request.retried_ms + min(1 + waited_ms // 4, _RETRY_MAX_MS)
+            due_ms = request.retried_ms + min(1 + waited_ms // 4, self.retry_max_ms)
             if now_ms < due_ms:
                 self.due_ms = min(self.due_ms or due_ms, due_ms)
                 return False
@@ -336,10 +339,15 @@ class Pipeline:
         request.retried_ms = now_ms
         return True
 
+    def _awaits_same_node(self, request: Request) -> bool:
+        """Whether the request is for one node only, or its owner is just slow to open the first tunnel."""
+        is_pinned = request.options is not None and bool(request.options.node_id)
+        is_opening = request.obstacle.endswith(OPENING) and self._owner_ids is self._owners.snapshot()
+        return is_opening or (is_pinned and not request.writes)
+
     def _time_out(self, request: Request, now_ms: int) -> bool:
         is_lasting = request.obstacle.startswith(_LASTING)
-        is_brief = is_lasting or self._tunnels.clients.is_stopping
-        limit_ms = _BRIEF_WAIT_MS if is_brief else self._tunnels.server.options.standalone_wait_ms
+        limit_ms = _BRIEF_WAIT_MS if is_lasting else self._tunnels.server.options.standalone_wait_ms
         if request.obstacle not in self.overdue:
             if now_ms - request.waiting_since_ms < limit_ms:
                 return False

@@ -16,6 +16,8 @@ from starling.protocol.gossip.capabilities import Capability
 
 NO_OWNER: Final = "-"
 """Stands in for the node id of unassigned slots."""
+OPENING: Final = b"no answer"
+"""Ends the error for a tunnel that has neither opened nor failed."""
 _RECONNECT_MS: Final = 25
 _FAILED_MS: Final = 100
 """For how long a node counts as stopped after an attempt to connect has failed."""
@@ -45,7 +47,6 @@ class Tunnels:
 
     def __init__(self, clients: Clients, core: Core, accept_own: Accept) -> None:
         self.world, self.server, self.core = clients.host.world, clients.server, core
-        self.clients = clients
         self.timeouts = 0
         """How many requests no node has taken in time."""
         self._accept_own = accept_own
@@ -130,7 +131,7 @@ class Tunnels:
             end.failed_ms, end.reason = failed_ms, reason
             self._current[node_id], self._ends[end] = (end, now_ms), node_id
         if end.tunnel is None or end.is_closed:
-            return b"MASTERDOWN %b does not accept a tunnel: %b" % (address, (reason or "no answer").encode())
+            return b"MASTERDOWN %b does not accept a tunnel: %b" % (address, reason.encode() or OPENING)
         return end.tunnel
 
     def retire(self) -> None:

@@ -77,3 +77,12 @@ def test_a_primary_finishes_a_long_reply_through_another_node(kind, failover):
     push(port, job)
     stop(port.owner, failover=failover)
     assert len(workers[0].reply()[1]) == len(job)
+
+
+def test_published_messages_reach_the_other_nodes_first():
+    port = Port("routed")
+    subscriber, publisher = port.cluster.plain(port.owner), port.connect()
+    subscriber.call("SUBSCRIBE", "c")
+    publisher.pipeline(*[("PUBLISH", "c", b"x" * 100_000)] * 100)
+    stop(port.entry)
+    port.cluster.until(lambda: len(subscriber.replies) == 100, 1000)

@@ -6,7 +6,7 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.standalone.ports import KINDS, Port
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.cluster.node.standalone.test_port import Client
+from tests.cluster.node.standalone.test_port import Client, unsharded
 
 pytestmark = pytest.mark.slow
 
@@ -91,3 +91,36 @@ def test_a_blocked_command_of_a_client_that_has_gone_is_not_resent():
     assert cluster.plain().call("LLEN", key) == 1
     cluster.run(1000)
     assert cluster.plain().call("LLEN", key) == 1
+
+
+@pytest.mark.parametrize("kind", ["relayed", "routed"])
+@pytest.mark.parametrize("has_tunnel", [False, True])
+def test_a_new_client_that_ends_late_waits_for_a_primary_that_is_only_slow(kind, has_tunnel):
+    port = Port(kind)
+    if has_tunnel:
+        port.connect()
+    port.owner.world.pause()
+    client = Client(port.cluster, port.entry).send("INCR", port.key)
+    port.cluster.run(100)
+    client.half_close()
+    port.cluster.run(1300)
+    port.owner.world.resume()
+    assert port.rest(client) == [1]
+
+
+@pytest.mark.parametrize("is_sharded", [False, True])
+def test_the_requests_of_clients_that_timed_out_do_not_reach_the_next_primary(is_sharded):
+    cluster = Routed(6, 1, cluster_write_acks="0") if is_sharded else unsharded()
+    entry, owner = cluster.shards[:2] if is_sharded else (cluster.replica, cluster.primary)
+    key = cluster.key_on(owner) if is_sharded else "k"
+    assert Client(cluster, entry).call("EXISTS", key) == 0
+    owner.world.pause()
+    gone, patient = Client(cluster, entry).send("INCR", key), Client(cluster, entry).send("INCRBY", key, 10)
+    patient.half_close()
+    cluster.run(50)
+    gone.send_all(("PING",), ("INCR", key))
+    cluster.run(50)
+    gone.half_close()
+    assert gone.reply().startswith(b"MASTERDOWN")
+    assert (gone.reply(), patient.reply()) == (None, 10)
+    assert Client(cluster, entry).call("GET", key) == b"10"
