@@ -30,8 +30,8 @@ from starling.cluster.store.clock import Clock
 from starling.protocol.resp.reader import Limits
 from starling.protocol.reused_lists import drop_all
 
-CHECKED_AT_ONCE = 400
-"""How many connections the periodic check handles per loop iteration, in about a millisecond."""
+CHECKED_AT_ONCE = 200
+"""How many connections the periodic check handles per loop iteration, in under a millisecond."""
 GAVE_UP_MS = 20
 """A client that ends its input after waiting this long for a reply has timed out, unlike `nc -N`. It may have
 retried since, so its requests are not carried over to another primary.

@@ -21,6 +21,6 @@ def test_many_clients_are_measured_in_slices_and_not_by_info():
         session.connection = Measured()
     single.simulation.run_for(1200)
     assert int(info(clients[0], "mem_clients_normal")) == 500 * (SESSION_BYTES + 1000)
-    assert list(Counter(measured_ms).values()) == [400, 100]
+    assert list(Counter(measured_ms).values()) == [200, 200, 100]
     single.simulation.run_for(4000)
     assert all(each.is_closed for each in clients)
