@@ -27,7 +27,7 @@ from tests.cluster.node.standalone.test_port import STANDALONE, unsharded
 from tests.parity.ports import RealPort, SimulatedPort
 from tests.support.oracle import Oracle
 
-pytestmark = pytest.mark.parity
+pytestmark = [pytest.mark.parity, pytest.mark.timeout(900)]
 
 FIRST = int(os.environ.get("STARLING_PARITY_SEED", "0"))
 SEEDS = [

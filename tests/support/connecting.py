@@ -127,8 +127,10 @@ class TlsStream:
     def send(self, data: bytes, *, half_close: bool = False) -> None:
         self._tls.write(data)
         if half_close:
+            unread = self._received.read()  # unwrap() fails if it finds data instead of a close_notify.
             with suppress(ssl.SSLWantReadError):
                 self._tls.unwrap()
+            self._received.write(unread)
         self._flush()
 
     def receive(self) -> bytes:
