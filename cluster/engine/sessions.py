@@ -43,13 +43,6 @@ class Sessions:
     ) -> Session:
         """Creates and registers the session of a new client."""
         server = self._server
-        if (
-            server.core is not None
-            and server.is_sharded
-            and self._next_id < UNIQUE_ID_MIN
-            and server.options.has_standalone_port()
-        ):
-            self._next_id = _first_unique_id(server.core)  # CONFIG SET can open the port at any time.
         session = Session(self._new_id(), address, local_address, deliver, close, server.clock.monotonic_ms())
         session.last_interaction_ms = session.created_ms
         session.context = Context(server, session)
@@ -90,5 +83,13 @@ class Sessions:
         self._server.sessions.pop(self._primary.id, None)
 
     def _new_id(self) -> int:
+        server = self._server
+        if (
+            server.core is not None
+            and server.is_sharded
+            and self._next_id < UNIQUE_ID_MIN
+            and server.options.has_standalone_port()
+        ):
+            self._next_id = _first_unique_id(server.core)  # CONFIG SET can open the port at any time.
         self._next_id += 1
         return self._next_id - 1

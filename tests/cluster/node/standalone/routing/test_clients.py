@@ -101,3 +101,8 @@ def test_an_id_from_before_the_port_was_opened_kills_no_other_client():
     assert caller.call("CLIENT", "KILL", "ID", shared_id).endswith(b"Use CLIENT KILL ADDR")
     assert caller.call("CLIENT", "KILL", "ID", victim.call("CLIENT", "ID")) == 1
     assert not any(each.is_closed for each in earlier)
+
+
+def test_the_links_of_replicas_to_their_primaries_have_unique_ids_too():
+    listed = rows(Routed(6, 1).plain().call("CLIENT", "LIST", "TYPE", "master"))
+    assert len({each["id"] for each in listed}) == 3
