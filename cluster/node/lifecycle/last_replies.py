@@ -20,17 +20,18 @@ def _is_awaited(session: Session) -> bool:
     return is_known and session.kind is Kind.NORMAL and not session.monitors
 
 
-def need_other_nodes(clients: Clients) -> bool:
-    """Whether a reply would be lost if this node left the cluster now. The other nodes would then take it for
-    dead, and close their tunnels to it.
+def bytes_at_risk(clients: Clients) -> int:
+    """Returns the size of the replies that would be lost if this node left the cluster now. The other nodes
+    would then take it for dead, and close their tunnels to it. A reply that is not known yet counts as 1.
     """
+    total = 0
     for connection in clients:
         session = connection.session
-        awaits_peers = session.waiting is not None and session.waiting.reason is WaitReason.PEERS
-        is_in_tunnel = session.origin.is_relayed and _is_awaited(session) and connection.unsent_bytes()
-        if awaits_peers or is_in_tunnel or connection.held_bytes():
-            return True
-    return False
+        total += connection.held_bytes()
+        total += session.waiting is not None and session.waiting.reason is WaitReason.PEERS
+        if session.origin.is_relayed and _is_awaited(session):
+            total += connection.unsent_bytes()
+    return total
 
 
 def deliver(clients: Clients, port: StandalonePort | None, wait_ms: int, done: Callable[[], None]) -> None:

@@ -8,9 +8,10 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.core.failover.manual import TIMEOUT_MS
+from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
-from starling.cluster.node.lifecycle.last_replies import BRIEF_MS, need_other_nodes
+from starling.cluster.node.lifecycle.last_replies import BRIEF_MS, bytes_at_risk
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
@@ -21,6 +22,8 @@ from starling.cluster.spec.options import ServerOptions
 _POLL_MS = 10
 _PUBLISH_MS = 1000
 """How long to wait for other nodes to take published messages. Some of them may have stopped too."""
+_STALLED_MS = 1000
+"""A primary has paused all writes, so it waits no longer for replies that make no progress."""
 _OVERDUE_MS = 2000
 """If a failover to a replica before shutdown is this far past its deadline, the shutdown continues without
 it. That happens only if one of the failover's timer callbacks raised.
@@ -33,6 +36,7 @@ class ShutdownHost(HandoverHost, Protocol):
     options: ServerOptions
     service: Service
     clients: Clients
+    write_acks: WriteAcks
     persistence: Persistence
 
     @property
@@ -51,7 +55,7 @@ class Shutdown:
         self._handover = Handover(node)
         self._is_waiting = False
         self._timer: Timer | None = None
-        self._deadline_ms = self._timeout_ms = 0
+        self._deadline_ms = self._timeout_ms = self._at_risk_bytes = self._progress_ms = 0
         self._save: bool | None = None
         self._force = self._awaits_script = False
         self._abort_callbacks: list[Callable[[], None]] = []
@@ -114,8 +118,13 @@ class Shutdown:
         is_publishing = node.core is not None and node.core.publication_bytes()
         if left_ms and (self._lagging() or (is_publishing and self._timeout_ms - left_ms < _PUBLISH_MS)):
             return True
+        at_risk, now_ms = bytes_at_risk(node.clients), node.world.now_ms()
+        if at_risk != self._at_risk_bytes or not self._is_waiting:
+            self._at_risk_bytes, self._progress_ms = at_risk, now_ms
+        if node.replication.primary is None and now_ms - self._progress_ms >= _STALLED_MS:
+            return False
         # Clients get only half of the time before the final save, which a service manager may cut short.
-        return 2 * left_ms > self._timeout_ms and need_other_nodes(node.clients)
+        return at_risk > 0 and 2 * left_ms > self._timeout_ms
 
     def _pause_for(self, what: str) -> None:
         self._is_waiting = True

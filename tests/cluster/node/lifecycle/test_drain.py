@@ -86,3 +86,17 @@ def test_published_messages_reach_the_other_nodes_first():
     publisher.pipeline(*[("PUBLISH", "c", b"x" * 100_000)] * 100)
     stop(port.entry)
     port.cluster.until(lambda: len(subscriber.replies) == 100, 1000)
+
+
+def test_a_relayed_client_that_does_not_read_delays_the_failover_only_briefly():
+    port = Port("relayed")
+    port.admin.call("SETRANGE", port.key, 5_000_000, "x")
+    stalled = port.connect()
+    (stream,) = port.entry.node.cluster.standalone._outgoing.tunnel.streams.values()
+    stream.pause_reading()  # A simulated socket would take any amount of output.
+    stalled.send("GET", port.key)
+    port.cluster.run(100)
+    stop(port.owner)
+    port.cluster.run(900)
+    assert not port.owner.node.is_stopped
+    port.cluster.until(lambda: port.owner.node.is_stopped, 200)
