@@ -152,6 +152,9 @@ class ClientConnection(WaitingConnection):
 
     def peer_closed(self) -> None:
         if self._state in _READING:
+            wait, server = self.session.waiting, self._clients.server
+            if wait is not None and wait.reason is WaitReason.PAUSE and not server.paused(writes=True):
+                self._apply(Event.WAIT)  # The pause has ended, and the request only awaits its retry.
             self._apply(Event.END)
             if self._router is not None:
                 self._router.end_input(may_resend=self._clients.now_ms() - self.last_read_ms < GAVE_UP_MS)
