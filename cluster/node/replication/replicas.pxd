@@ -21,7 +21,7 @@ cdef class ReplicaLinks:
     cdef WriteAcks _write_acks
     cdef dict _channels
     cdef object _host, _call_soon, _replica_acked
-    cdef object _bound_flush
+    cdef public object _bound_flush
     cdef bytes _piece
     cdef long long _piece_offset
     cdef dict __dict__

@@ -99,10 +99,10 @@ def test_replies_are_sent_after_a_failed_flush_of_the_replication_stream():
     cluster, primary, replica = synced_pair()
 
     def once():
-        del primary.node.replicas.flush
+        primary.node.replicas._bound_flush = primary.node.replicas.flush
         broken()
 
-    primary.node.replicas.flush = once
+    primary.node.replicas._bound_flush = once
     assert primary.call("SET", "key", "value") == b"OK"
     assert primary.node.errors.count == 1
     cluster.until(lambda: replica.call("DBSIZE") == 1, 1000)
