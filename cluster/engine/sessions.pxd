@@ -15,4 +15,4 @@ cdef class Sessions:
     @cython.locals(server=Server, session=Session)
     cpdef Session open(self, address, local_address, deliver, close)
     cpdef close(self, Session session)
-    cdef long long _new_id(self) except -1
+    cdef long long _new_id(self) except *
