@@ -85,6 +85,9 @@ class Link(Protocol):
     def is_flushed(self) -> bool:
         """Returns whether all output has left this machine, or never can."""
 
+    def is_broken(self) -> bool:
+        """Returns whether the connection is reset or closed. Only a write shows that the peer has closed."""
+
     def is_closing(self) -> bool:
         """Returns whether either side has ended the connection, even if that has not been read yet."""
 

@@ -385,6 +385,13 @@ class SocketLink(LinkOutput):
         is_open_tcp = self._endpoint is not None and self.local_address[1]
         return not (self._queue or (is_open_tcp and has_unsent_output(self._descriptor)))
 
+    def is_broken(self) -> bool:
+        try:
+            self._sock.getpeername()
+        except OSError:
+            return True
+        return False
+
     def is_closing(self) -> bool:
         """Asks the kernel, because the end may wait behind other input, or later in this batch."""
         return self._is_ending or has_hung_up(self._descriptor)

@@ -8,8 +8,8 @@ cdef Py_ssize_t _UNSENT_BYTES_MAX
 @cython.final
 cdef class StandaloneClient:
     cdef public object owner, link, since_ms
-    cdef public bint by_tls, has_ended, has_given_up, is_closed
-    cdef object _held, _local, _serve, _offered, _input_ms
+    cdef public bint by_tls, has_ended, is_closed
+    cdef object _held, _local, _serve, _offered, _input_ms, _open_ms
     cdef Stream _stream
 
     @cython.locals(stream=Stream)

@@ -43,8 +43,9 @@ class StandaloneClient:
     def __init__(self, owner: ClientOwner, by_tls: bool) -> None:
         self.owner = owner
         self.by_tls = by_tls
-        self.since_ms = self._input_ms = 0
-        self.has_ended = self.has_given_up = self.is_closed = False
+        self.since_ms = self._input_ms = self._open_ms = 0
+        """When the client connected, sent its first byte, and was last known not to have ended its input."""
+        self.has_ended = self.is_closed = False
         self._held = b""
         self._local: HalfCloseEndpoint | None = None
         self._serve: Callable[[bytes], None] | None = None
@@ -68,6 +69,13 @@ class StandaloneClient:
     def abort(self) -> None:
         self.link.abort()
         self._leave()
+
+    def has_given_up(self) -> bool:
+        """The port asks this regularly, which also finds an end behind input that is not being read."""
+        if self.has_ended or (len(self._held) >= _HELD_BYTES_MAX and self.link.is_closing()):
+            return self._open_ms - self._input_ms >= GAVE_UP_MS
+        self._open_ms = self.owner.world.now_ms()
+        return False
 
     def is_delivered(self) -> bool:
         return self._offered is None and self.link.is_flushed()
@@ -108,12 +116,13 @@ class StandaloneClient:
         elif self._serve is not None:
             self._serve(data)
         elif not self.is_closed:
-            self._held, self._input_ms = self._held + data, self.owner.world.now_ms()
+            self._held += data
+            self._input_ms = self._input_ms or self.owner.world.now_ms()
             if len(self._held) >= _HELD_BYTES_MAX:
                 self.link.pause_reading()
 
     def peer_closed(self) -> None:
-        self.has_ended, self.has_given_up = True, self.owner.world.now_ms() - self._input_ms >= GAVE_UP_MS
+        self.has_ended, self._open_ms = True, self.owner.world.now_ms()
         if self._stream is not None:
             self._stream.end()
         elif self._local is not None:

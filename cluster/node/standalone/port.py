@@ -205,8 +205,8 @@ class StandalonePort(ABC):
 
     def _time_out(self) -> None:
         now_ms, limit_ms = self.world.now_ms(), self._options.standalone_wait_ms
-        brief_ms = limit_ms if self._is_primary_slow() else min(ENDED_GRACE_MS, limit_ms)
+        is_slow = self._is_primary_slow()
         for client in list(self._waiting):
-            if now_ms - client.since_ms >= (brief_ms if client.has_given_up else limit_ms):
+            if (client.has_given_up() and not is_slow) or now_ms - client.since_ms >= limit_ms:
                 self._timeouts += 1
                 client.refuse(f"-MASTERDOWN No primary is available: {self._why_unavailable()}\r\n".encode())

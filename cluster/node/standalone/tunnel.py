@@ -254,6 +254,9 @@ class Stream(LinkOutput):
     def is_flushed(self) -> bool:
         return not self._unsent_bytes and self._tunnel.link.is_flushed()
 
+    def is_broken(self) -> bool:
+        return self._endpoint is None
+
     def is_closing(self) -> bool:
         if self._ending == CLOSE or self._has_peer_ended or self._tunnel.link.is_closing():
             return True

@@ -300,3 +300,15 @@ def test_ending_the_link_stops_its_input_and_reports_closed_later(handler, peer,
     handler.link.resume_reading()
     peer.until(lambda: peer.has_ended and handler.ends)
     assert (handler.data, handler.input_at_end) == (b"", [])
+
+
+@pytest.mark.parametrize("end", ["close", "half_close"])
+def test_one_write_tells_a_closed_peer_from_a_half_closed_one(handler, peer, end):
+    getattr(peer, end)()
+    peer.until(lambda: handler.input_at_end)
+    handler.link.write(b"reply")
+    if end == "close":
+        peer.until(handler.link.is_broken)
+    else:
+        peer.until(lambda: peer.output and handler.link.is_flushed())
+        assert not handler.link.is_broken()

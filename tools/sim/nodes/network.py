@@ -292,6 +292,9 @@ class SimLink:
     def is_flushed(self) -> bool:
         return not self._unsent or self._closed
 
+    def is_broken(self) -> bool:
+        return self._closing or self._got_reset
+
     def is_closing(self) -> bool:
         return self._closing or self._got_fin or self._got_reset
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.node.clients.registry import ENDED_GRACE_MS
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
@@ -24,6 +25,10 @@ from starling.cluster.session.session import Kind, Session
 _RECHECK_MAX_MS: Final = 250
 _ENDED_RETRY_MAX_MS: Final = 25
 """The requests of a client that may have gone must not arrive long after newer ones of other clients."""
+_RESET_MS: Final = 100
+"""After a long stall, the rest of a pipeline could overwrite the newer writes of a client that has timed out.
+It waits this long for the reset with which such a client answers a reply, unlike a half-closed one.
+"""
 _BLOCKED_AFTER_MS: Final = 100
 """A command such as BLPOP counts as blocked after this time. One that is answered sooner keeps the
 backpressure, or a long pipeline of them would exceed the query buffer limit.
@@ -50,9 +55,10 @@ class RoutedClient(RequestRouter):
         self._is_plain = True
         """False in a mode such as MULTI, in which all requests pass through the engine."""
         self._has_ended = False
+        self._gave_up_ms = self._reset_due_ms = 0
 
     def open(self, session: Session, link: Link, on_change: Callable[[], None]) -> None:
-        self.session = session
+        self.session, self._link = session, link
         self._pipeline = Pipeline(self._shared.tunnels, session, link, on_change)
         self._dispatcher = Dispatcher(self._shared.tunnels, self._shared.ordinary, session, self._pipeline)
         session.origin = session.origin._replace(router=self._dispatcher)
@@ -67,16 +73,21 @@ class RoutedClient(RequestRouter):
         self._pipeline.due_ms = 0
         self._backed_up_ms = (self._backed_up_ms or self._world.now_ms()) if is_backed_up else 0
         self._pipeline.begin()
+        if self._reset_due_ms and self._world.now_ms() >= self._reset_due_ms:
+            self._reset_due_ms = 0
+            self.session.close_after_reply |= self._link.is_broken()
 
     def take_reply(self, out: bytearray) -> bool:
         if self._backed_up_ms or not self._pipeline.take_reply(out):
             return False
+        if self._gave_up_ms and self._world.now_ms() >= self._gave_up_ms + ENDED_GRACE_MS:
+            self._gave_up_ms, self._reset_due_ms = 0, self._world.now_ms() + _RESET_MS
         if self._blocked_from_ms:
             self._blocked_from_ms, self.session.waiting = 0, None
         return True
 
     def accepts(self) -> bool:
-        return not self._backed_up_ms and self._pipeline.accepts()
+        return not (self._backed_up_ms or self._reset_due_ms) and self._pipeline.accepts()
 
     def route(self, argv: list[bytes]) -> bool:
         session, server, entry = self.session, self._server, self._shared.ordinary.get(argv[0])
@@ -111,6 +122,7 @@ class RoutedClient(RequestRouter):
 
     def end_input(self, *, may_resend: bool) -> None:
         self._has_ended, self._pipeline.may_resend = True, may_resend
+        self._gave_up_ms = 0 if may_resend else self._world.now_ms()
         self._pipeline.retry_max_ms = _ENDED_RETRY_MAX_MS
 
     def flush(self, is_drained: bool) -> int:
@@ -128,7 +140,7 @@ class RoutedClient(RequestRouter):
             return now_ms + min(1 + now_ms - self._backed_up_ms, _RECHECK_MAX_MS)
         if self._blocked_from_ms and not (pipeline.due_ms or is_drained or self._is_blocked()):
             return self._blocked_from_ms
-        return pipeline.due_ms
+        return pipeline.due_ms or self._reset_due_ms
 
     def _is_blocked(self) -> bool:
         return 0 < self._blocked_from_ms <= self._world.now_ms()

@@ -124,3 +124,31 @@ def test_the_requests_of_clients_that_timed_out_do_not_reach_the_next_primary(is
     assert gone.reply().startswith(b"MASTERDOWN")
     assert (gone.reply(), patient.reply()) == (None, 10)
     assert Client(cluster, entry).call("GET", key) == b"10"
+
+
+@pytest.mark.parametrize("size", [1, 20_000])
+def test_a_relay_drops_a_client_that_timed_out_as_soon_as_it_has_no_primary(size):
+    cluster = unsharded()
+    cluster.isolate(cluster.replica)
+    cluster.run(6000)
+    gone, patient = (Client(cluster, cluster.replica).send("SET", "k", "x" * size) for _ in range(2))
+    patient.half_close()
+    cluster.run(100)
+    gone.send("QUIT").half_close()
+    cluster.run(50)
+    assert (gone.is_closed, patient.is_closed) == (True, False)
+
+
+@pytest.mark.parametrize(("end", "value"), [("close", b"new"), ("half_close", b"old")])
+def test_after_a_long_stall_only_a_client_that_still_reads_runs_the_rest_of_its_pipeline(end, value):
+    port = Port("routed")
+    client, other, healthy = port.connect(), port.connect(), port.cluster.shard_keys()[2]
+    port.owner.world.pause()
+    client.send_all(("GET", port.key), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
+    port.cluster.run(100)
+    getattr(client, end)()
+    port.cluster.run(2000)
+    assert other.call("SET", healthy, "new") == b"OK"
+    port.owner.world.resume()
+    port.cluster.until(lambda: not port.entry.node.clients.ended, 1000)
+    assert other.call("GET", healthy) == value
