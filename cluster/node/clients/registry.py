@@ -21,7 +21,6 @@ from starling.cluster.node.clients.unauthenticated import Evictable, Unauthentic
 from starling.cluster.node.runtime.hooks import RequestHooks
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import Link, PortKind, World
-from starling.cluster.server.host import SocketState
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SESSION_BYTES, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
@@ -71,8 +70,6 @@ class OpenConnection(Evictable, Draining, Protocol):
     def output_bytes(self) -> int: ...
 
     def unsent_bytes(self) -> int: ...
-
-    def socket_state(self) -> SocketState: ...
 
     def held_bytes(self) -> int: ...
 

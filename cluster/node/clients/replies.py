@@ -62,7 +62,8 @@ class ReplyQueue:
             builder = reply
             out = chunk.out = builder.take_large()  # A large reply is then not in memory twice.
         if out is None:
-            out = chunk.out = new_buffer(self.batch_bytes if is_ready else 0)
+            # The spare room in each unread message of a slow subscriber would count toward maxmemory.
+            out = chunk.out = new_buffer(self.batch_bytes if is_ready and type(reply) is not Push else 0)
         encode(reply, protocol, out, references)
         self.last_type = out[start] if start < len(out) else 0
         reference_bytes = references.size_bytes - before_bytes
