@@ -22,7 +22,7 @@ from starling.cluster.node.clients.output_limit import (
     counted_reply_bytes,
     counts_in_full,
 )
-from starling.cluster.node.clients.registry import GAVE_UP_MS, Clients
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.clients.replies import ReplyQueue
 from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
@@ -157,7 +157,7 @@ class ClientConnection(WaitingConnection):
                 self._apply(Event.WAIT)  # The pause has ended, and the request only awaits its retry.
             self._apply(Event.END)
             if self._router is not None:
-                self._router.end_input(may_resend=self._clients.now_ms() - self.last_read_ms < GAVE_UP_MS)
+                self._router.end_input(by_client=True)
             self.run()
             if self._state is not _CLOSING or self._replies.pending:
                 self._clients.ended[self] = self._clients.now_ms()
@@ -196,7 +196,7 @@ class ClientConnection(WaitingConnection):
         """Runs no more requests, and closes the connection after the replies to those that have run."""
         self._apply(Event.STOP)
         if self._router is not None:
-            self._router.end_input(may_resend=False)
+            self._router.end_input(by_client=False)
         if self._replies.pending or self._is_paused:
             self._clients.continue_soon(self)
         self.send()

@@ -55,7 +55,7 @@ class RequestRouter:
         """Returns how much of those sizes flow control allows anyway."""
         raise NotImplementedError
 
-    def end_input(self, *, may_resend: bool) -> None:
+    def end_input(self, *, by_client: bool) -> None:
         """Cancels the first request that blocks, now or later."""
         raise NotImplementedError
 

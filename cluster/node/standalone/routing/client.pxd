@@ -21,7 +21,7 @@ cdef class RoutedClient(RequestRouter):
     cdef Server _server
     cdef Pipeline _pipeline
     cdef object _world, _link, _dispatcher
-    cdef long long _backed_up_ms, _blocked_from_ms, _gave_up_ms, _reset_due_ms
+    cdef long long _backed_up_ms, _blocked_from_ms, _waiting_since_ms, _gave_up_ms, _reset_due_ms
     cdef bint _is_plain, _has_ended
 
     cdef begin(self, bint is_backed_up)

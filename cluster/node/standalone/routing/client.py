@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
-from starling.cluster.node.clients.registry import ENDED_GRACE_MS
+from starling.cluster.node.clients.registry import ENDED_GRACE_MS, GAVE_UP_MS
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
@@ -54,6 +54,8 @@ class RoutedClient(RequestRouter):
         """When the outstanding request counts as blocked, or 0 if it cannot block."""
         self._is_plain = True
         """False in a mode such as MULTI, in which all requests pass through the engine."""
+        self._waiting_since_ms = 0
+        """Since when the client has waited for its next reply, or 0."""
         self._has_ended = False
         self._gave_up_ms = self._reset_due_ms = 0
 
@@ -80,6 +82,7 @@ class RoutedClient(RequestRouter):
     def take_reply(self, out: bytearray) -> bool:
         if self._backed_up_ms or not self._pipeline.take_reply(out):
             return False
+        self._waiting_since_ms = 0
         if self._gave_up_ms and self._world.now_ms() >= self._gave_up_ms + ENDED_GRACE_MS:
             self._gave_up_ms, self._reset_due_ms = 0, self._world.now_ms() + _RESET_MS
         if self._blocked_from_ms:
@@ -120,7 +123,8 @@ class RoutedClient(RequestRouter):
             self._blocked_from_ms = self._world.now_ms() + _BLOCKED_AFTER_MS
         return self._pipeline.count > 0
 
-    def end_input(self, *, may_resend: bool) -> None:
+    def end_input(self, *, by_client: bool) -> None:
+        may_resend = by_client and not 0 < self._waiting_since_ms <= self._world.now_ms() - GAVE_UP_MS
         self._has_ended, self._pipeline.may_resend = True, may_resend
         self._gave_up_ms = 0 if may_resend else self._world.now_ms()
         self._pipeline.retry_max_ms = _ENDED_RETRY_MAX_MS
@@ -128,6 +132,8 @@ class RoutedClient(RequestRouter):
     def flush(self, is_drained: bool) -> int:
         pipeline = self._pipeline
         pipeline.flush()
+        if pipeline.count and not self._waiting_since_ms:
+            self._waiting_since_ms = self._world.now_ms()
         if self._has_ended and self._blocked_from_ms:
             pipeline.cancel_if_blocked()
         pipeline.throttle(self._backed_up_ms > 0)

@@ -119,7 +119,6 @@ def test_the_requests_of_clients_that_timed_out_do_not_reach_the_next_primary(is
     patient.half_close()
     cluster.run(50)
     gone.send_all(("PING",), ("INCR", key))
-    cluster.run(50)
     gone.half_close()
     assert gone.reply().startswith(b"MASTERDOWN")
     assert (gone.reply(), patient.reply()) == (None, 10)
@@ -146,7 +145,7 @@ def test_after_a_long_stall_only_a_client_that_still_reads_runs_the_rest_of_its_
     port.owner.world.pause()
     client.send_all(("GET", port.key), ("PUBLISH", "c", "m"), ("SET", healthy, "old"))
     port.cluster.run(100)
-    getattr(client, end)()
+    getattr(client.send("QUIT"), end)()
     port.cluster.run(2000)
     assert other.call("SET", healthy, "new") == b"OK"
     port.owner.world.resume()
