@@ -46,7 +46,7 @@ class KeyspaceEvents:
         if wanted == self.wanted:
             return
         self.wanted = wanted
-        # A client of one address would get this node's events only. It is told so when it subscribes again.
+        # A client of one address would get this node's events only. Subscribing again returns an error.
         for session in self._pubsub.subscribers():
             if session.origin.router is not None and any(map(self.can_match, session.patterns)):
                 session.close()

@@ -144,8 +144,8 @@ class Clients:
         return None if self._admit(origin) else self.too_many_error(origin)
 
     def _admit(self, origin: ClientOrigin) -> bool:
-        """Returns whether maxclients allows a new client, which may replace an unauthenticated one. The
-        clients of sentinel-port are counted separately, as a Sentinel's are.
+        """Returns whether maxclients allows a new client, which may replace an unauthenticated or ended one.
+        The clients of sentinel-port are counted separately, as a Sentinel's are.
         """
         count, limit = len(self.connections), self.server.options.maxclients
         if count < limit:
