@@ -9,6 +9,7 @@ import re
 from typing import Final
 
 LINK_FAILED: Final = "Error condition on socket"
+LINK_SILENT: Final = "MASTER timeout"
 LINK_TIMED_OUT: Final = "Timeout connecting"
 """How master_link_error in INFO begins if the replica cannot reach its primary."""
 

@@ -19,6 +19,7 @@ from starling.protocol import slot_records
 from starling.protocol.data_state import DataEvent, DataState
 from starling.protocol.error_texts import (
     LINK_FAILED,
+    LINK_SILENT,
     LINK_TIMED_OUT,
 )
 from starling.protocol.history import FIRST_TOKEN
@@ -676,7 +677,7 @@ class PrimaryLink:
 
 
 _TIMEOUTS = {
-    _STREAM: "MASTER timeout: no data nor PING received...",
+    _STREAM: f"{LINK_SILENT}: no data nor PING received...",
     _HEADER: "Timeout receiving bulk data from MASTER... If the problem persists try to set the "
     "'repl-timeout' parameter in redis.conf to a larger value.",
     _PAYLOAD: "Timeout receiving bulk data from MASTER... If the problem persists try to set the "

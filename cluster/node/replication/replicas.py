@@ -15,6 +15,7 @@ from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.link_warnings import LinkWarnings
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, SyncSender
@@ -80,6 +81,7 @@ class ReplicaLinks:
         self._primary_connection: PrimaryConnection | None = None
         self._data_check = DataCheck(host, self._reconnect)
         self._sharding_counts = ShardingCounts(host.server)
+        self._link_warnings = LinkWarnings(host.server, partial(host.log, "warning"))
 
     # The connection to the primary
 
@@ -196,6 +198,7 @@ class ReplicaLinks:
             self._primary_connection.tick()
         self._sync_sender.tick()
         self._data_check.tick()
+        self._link_warnings.tick(now_ms)
         self._sharding_counts.tick(self._host.world.now_ms())
         self._host.server.publications.release(self._host.world.now_ms())
         had_backlog = self._replication.backlog is not None
