@@ -1,16 +1,19 @@
 """Runs blocking client code, such as the real admin tools, as a process of the simulation.
 
-The code runs in a greenlet. While it does, the `socket` and `time` modules that tools.admin sees are replaced
-by simulated ones, whose blocking calls switch back to the simulation.
+The code runs in a greenlet. While it does, the `socket`, `time` and `ThreadPoolExecutor` that tools.admin
+sees are replaced by simulated ones, whose blocking calls switch back to the simulation.
 """
 
 from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+from contextlib import nullcontext
 from functools import cache, partial
 from types import ModuleType, SimpleNamespace
+from typing import Any
 
 from greenlet import getcurrent, greenlet
 
@@ -18,6 +21,8 @@ from starling.cluster.node.world import Link
 from starling.tools.admin.client import Address
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.network import SimLink
+
+_THREADS_TIMEOUT_S = 86_400
 
 Tap = Callable[[str, bytes], None]
 """A callback that observes a simulated client's traffic. It gets the server's IP address, and the bytes about
@@ -54,6 +59,7 @@ class SimProcess:
                 **vars(socket)
                 | {"create_connection": partial(SimSocket, self), "getaddrinfo": _numeric_address}
             ),
+            "ThreadPoolExecutor": lambda _: nullcontext(SimpleNamespace(map=self._map)),
         }
         simulation.at(simulation.now_us, host, "start", self.wake)
 
@@ -108,7 +114,7 @@ class SimProcess:
         end_us = simulation.now_us + int(timeout_s * 1e6)
         timer = simulation.at(end_us, self.host, "timeout", self.wake)
         while self.alive and not is_ready() and simulation.now_us < end_us:
-            self._greenlet.parent.switch()
+            getcurrent().parent.switch()
         timer.cancel()
         if not self.alive:
             raise Killed
@@ -117,6 +123,30 @@ class SimProcess:
     def sleep(self, duration_s: float) -> None:
         """Blocks for `duration_s` of simulated time."""
         self.wait(lambda: False, duration_s)
+
+    def _map(self, function: Callable[[Any], Any], items: Iterable[Any]) -> list[Any]:
+        """Runs the calls concurrently, as a thread pool does, so that their timeouts do not add up."""
+
+        def call(item: Any, result: Future[Any]) -> None:
+            try:
+                result.set_result(function(item))
+            except (Exception, Killed) as error:
+                result.set_exception(error)
+
+        def advance() -> bool:
+            for thread in threads:
+                if not thread.dead:
+                    thread.switch()
+            return all(thread.dead for thread in threads)
+
+        calls = [(item, Future[Any]()) for item in items]
+        threads = [greenlet(partial(call, *each)) for each in calls]
+        try:
+            self.wait(advance, _THREADS_TIMEOUT_S)
+        except Killed:
+            advance()
+            raise
+        return [result.result(timeout=0) for _, result in calls]
 
 
 class SimSocket:
@@ -200,11 +230,12 @@ def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]
 
 @cache
 def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
-    """Finds the admin tool modules that import `socket` or `time`, so that simulated versions can be patched
+    """Finds the admin tool modules that import something with a simulated version, so that it can be patched
     in. Returns pairs of (module, imported name).
 
     The result is cached. `_modules_loaded` is only the cache key, so that the search is repeated after a new
     import.
     """
     admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
-    return [(module, name) for module in admin for name in ("socket", "time") if hasattr(module, name)]
+    names = "socket", "time", "ThreadPoolExecutor"
+    return [(module, name) for module in admin for name in names if hasattr(module, name)]

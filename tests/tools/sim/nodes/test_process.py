@@ -8,6 +8,7 @@ import pytest
 from starling.tools.admin import client
 from starling.tools.admin.client import Client, UnreachableError
 from starling.tools.admin.common import waiting
+from starling.tools.admin.members import form
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -54,3 +55,19 @@ def test_a_killed_process_sends_nothing_more(cluster):
     process.kill()
     cluster.simulation.run_for(2000)
     assert cluster.get("k") == b"before"
+
+
+def test_the_calls_of_a_thread_pool_wait_concurrently(cluster):
+    results = []
+
+    def body(_process):
+        clients = [Client(NODE) for _ in range(3)]
+        with form.ThreadPoolExecutor(3) as pool:
+            results.extend(pool.map(lambda each: each.call("BLPOP", "k", 1), clients))
+            results.extend(pool.map(lambda number: clients[number].call("ECHO", number), range(3)))
+            with pytest.raises(client.ServerError):
+                list(pool.map(lambda each: each.call("GET"), clients))
+
+    process = SimProcess(cluster, "10.9.9.8", body)
+    cluster.until(lambda: not process.alive, 1500)
+    assert results == [None, None, None, b"0", b"1", b"2"]
