@@ -1,4 +1,4 @@
-"""Generates the configuration, CLI and command references from their declarations. Run by `make docs`."""
+"""Generates the reference pages from their declarations. Run by `make docs`."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.tools import command_table
 from starling.tools.admin.access import access
+from starling.tools.admin.health.reference import findings_page
 from starling.tools.subcommands import application
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
@@ -248,6 +249,7 @@ def pages() -> dict[Path, str]:
         **{path: _with_version(path) for path in map(DOCS.parent.joinpath, versioned)},
         DOCS / "configuration.md": configuration_page(),
         DOCS / "cli.md": cli_page(),
+        DOCS / "reference/findings.md": findings_page(),
         command_table.PAGE: command_table.replaced(command_table.PAGE.read_text()),
     }
 

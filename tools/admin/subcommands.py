@@ -6,7 +6,7 @@ This module only parses arguments and prints results; the other modules of the p
 from __future__ import annotations
 
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Annotated
 
@@ -15,10 +15,9 @@ from rich.table import Table
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
-from starling.tools.admin.checks.advice import open_bus, slow_failover, too_few_replicas
+from starling.tools.admin.checks.advice import slow_failover
 from starling.tools.admin.checks.check import Health
 from starling.tools.admin.checks.check import check as check_cluster
-from starling.tools.admin.checks.links import unsynced_replicas
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import (
     Access,
@@ -34,6 +33,9 @@ from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.units import counted, parse_bytes
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
 from starling.tools.admin.data_check.run import check_data
+from starling.tools.admin.health.findings import Severity, worst
+from starling.tools.admin.health.output import check_lines
+from starling.tools.admin.health.reading import read_findings
 from starling.tools.admin.members import membership
 from starling.tools.admin.members.ensure import ensure_cluster
 from starling.tools.admin.members.form import form, require_empty, resolve
@@ -56,8 +58,7 @@ from starling.tools.admin.monitoring.hot import find_hot_spots
 from starling.tools.admin.monitoring.hot_output import json_text, print_report
 from starling.tools.admin.monitoring.timeline import EventFormatter, describe_event
 from starling.tools.admin.nodes.keyspace import database_sizes
-from starling.tools.admin.nodes.sickness import unfit_members
-from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.admin.nodes.topology import Cluster, Member, read_view
 from starling.tools.admin.verbatim import CallCommand
 from starling.tools.output import out, print_error, say
 
@@ -114,7 +115,7 @@ def confirm(question: str, yes: bool) -> None:
 
 
 def _require_healthy(cluster: Cluster) -> None:
-    """Prints the findings and raises AdminError if `starling check` would fail, because slots cannot be moved
+    """Prints the findings and raises AdminError if the slots fail their check, because slots cannot be moved
     safely then.
     """
     health = _check(cluster)
@@ -151,12 +152,10 @@ def check(
     *,
     access: Access,
 ) -> None:
-    """Check that the nodes agree on the slots, and that all slots are covered and none is open.
+    """List the findings about a Starling, Redis or Valkey cluster, each with its remedy.
 
-    Exits with code 1 if any of these fails, if a primary is sick or needs an operator, or if a replica cannot
-    sync. A sick or syncing replica or a node that is marked as failed causes only a warning, and so does a
-    setting, user or function library that differs between nodes or is not stored yet. Running atomic
-    migrations are listed, and are no error.
+    Exits with code 1 if a finding is critical or an error: for example, if the nodes disagree on the slots, a
+    slot is open or not covered, a primary needs an operator, or a replica cannot sync.
 
     With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
     keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
@@ -164,36 +163,13 @@ def check(
     """
     if data or repair:
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
-    cluster = Cluster(
-        parse_address(where), access, report=print_error, allows_errors=True, waits_for_all=False
-    )
-    with closing(cluster):
-        autopilot = AutopilotInfo(cluster, say)
-        _list_members(cluster, autopilot.spares())
-        health = _check(cluster)
-        owners = {member.address for member in cluster.members if member.slots}
-        warnings = differences(map(cluster.client, cluster.members), owners)
-        warnings += too_few_replicas(cluster.client(each) for each in cluster.members if each.slots)
-        warnings += open_bus(map(cluster.client, cluster.members))
-        lines = (*health.lines(), *autopilot.lines(), *warnings)
-        unfit = [*unfit_members(cluster), *unsynced_replicas(cluster)]
-    for line in lines:
+    with closing(Client(parse_address(where), access)) as client:
+        with suppress(ServerError):  # This waits while the node loads its data. A BUSY one is a finding.
+            read_view(client, print_error)
+        report, findings = read_findings(client, access, allows_redis=True)
+    for line in check_lines(report, findings):
         say(line)
-    for member, text, is_error in unfit:
-        say(f"[{'ERR' if is_error else 'WARNING'}] Node {member.title} {text}.")
-    if not health.is_healthy or any(is_error for _, _, is_error in unfit):
-        raise typer.Exit(1)
-
-
-def _list_members(cluster: Cluster, spares: list[Member]) -> None:
-    for member in sorted(cluster.members, key=lambda one: (one in spares, not one.is_primary, one.address)):
-        if member in spares:
-            say(f"spare   {member.id} {show(member.address)}")
-        elif member.is_primary:
-            slots = f"{len(member.slots)} slots {show_ranges(member.slots)}"
-            say(f"primary {member.id} {show(member.address)} {slots}")
-        else:
-            say(f"replica {member.id} {show(member.address)} of {member.primary_id}")
+    raise typer.Exit(int(worst(findings) >= Severity.ERROR))
 
 
 @app.command()

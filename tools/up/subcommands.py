@@ -415,7 +415,7 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
             f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/manual-operations.md'
         )
     _show_unfinished_resize(folder)
-    for line in differences(cluster.clients.values()) + too_few_replicas(cluster.clients.values()):
+    for line in differences(cluster.clients.values()) + too_few_replicas(cluster.entry, cluster.access):
         say(line)
     if cluster.problem:
         say(f"[ERR] {len(cluster.node_dirs)} nodes are running, but {cluster.problem}")

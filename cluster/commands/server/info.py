@@ -385,6 +385,7 @@ def _cluster(ctx: Context, out: InfoText) -> None:
         out.add("cluster_autopilot_enabled", 1)
     if stage := ctx.server.import_stage.name:
         out.add("import_stage", stage)
+        out.add("import_connected", int(ctx.server.import_stage.importer[0] in ctx.server.sessions))
 
 
 def _keyspace(ctx: Context, out: InfoText) -> None:

@@ -22,4 +22,4 @@ def test_create_and_check_say_what_would_make_a_failover_slow(launch, starling, 
     assert "[WARNING] cluster-write-acks needs every replica of 127.0.0.1:" in capsys.readouterr().out
 
     starling("config", "set", addresses[0], "cluster-write-acks", "2")
-    assert "[WARNING] Writes are refused by 127.0.0.1:" in starling("check", addresses[0]).out
+    assert "refuses writes, because cluster-write-acks is 2" in starling("check", addresses[0], code=1).out

@@ -6,6 +6,7 @@ import pytest
 
 from starling.tools.admin import subcommands
 from starling.tools.admin.common import progress
+from starling.tools.admin.health import reading
 from starling.tools.cli import main
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
@@ -20,6 +21,8 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
         subcommands, "Cluster", lambda address, access, **more: found.cluster(address[1], **more)
     )
     monkeypatch.setattr(subcommands, "Client", lambda address, access: found.client(address))
+    monkeypatch.setattr(reading, "Client", lambda address, access, **_: found.client(address))
+    monkeypatch.setattr(reading, "_RECHECK_S", 0)
     return found
 
 
@@ -222,9 +225,9 @@ def test_check_and_call_go_on_past_a_busy_node(fake: FakeCluster, starling) -> N
     fake.before = lambda _port, _line: fake.fail_once.update({(2, ""): "BUSY Redis is busy running a script"})
     text = starling("check", "127.0.0.1:1", code=1).out
     assert "[OK] All 16384 slots covered." in text
-    assert "[ERR] Node 127.0.0.1:2 (00000000...) is sick: a script" in text
+    assert "[ERR] 127.0.0.1:2 is sick: a script" in text
     main(["call", "127.0.0.1:1", "SCRIPT", "KILL"])
     assert fake.sent("SCRIPT KILL") == [1, 2, 3]
-    assert "pass another node" in starling("check", "127.0.0.1:2", code=1).err
+    assert "Pass another node" in starling("check", "127.0.0.1:2", code=1).err
     starling("fix", "127.0.0.1:1", "--with-unreachable-primaries", code=1)
     assert not fake.sent("CLUSTER SETSLOT")

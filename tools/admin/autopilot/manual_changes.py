@@ -6,8 +6,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
-from starling.tools.admin.common.refusals import unfinished_import
+from starling.tools.admin.client import AdminError, Client, ServerError, config, show
 from starling.tools.admin.common.waiting import when_loaded
 from starling.tools.admin.members.form import cluster_info
 from starling.tools.admin.nodes.topology import Cluster, Member
@@ -25,12 +24,11 @@ class AutopilotInfo:
         with suppress(ServerError):  # The user may lack the permission.
             self._fields = when_loaded(lambda: cluster_info(self._client))
         self._state, self._step = self._field("state"), self._field("step")
-        self._reason = self._field("reason")
         self.is_on = bool(self._state)
-        if self._step or self._reason:
-            with suppress(AdminError):  # CLUSTER INFO has these texts too, but with dots for colons.
+        if self._step:
+            with suppress(AdminError):  # CLUSTER INFO has this text too, but with dots for colons.
                 status = read_status(self._client)
-                self._state, self._reason = status.state, status.reason
+                self._state = status.state
                 self._step = status.step.text if status.step else ""
 
     def _field(self, name: str) -> str:
@@ -42,35 +40,6 @@ class AutopilotInfo:
         return [
             each for each in self._cluster.primaries if self.is_on and not each.slots and each.id not in used
         ]
-
-    def lines(self) -> list[str]:
-        """Returns what `starling check` says about the autopilot."""
-        if not self.is_on:
-            return []
-        level = {"stable": "OK", "working": "INFO"}.get(self._state, "WARNING")
-        detail = self._step or self._reason
-        return [
-            f"[{level}] Autopilot: {self._state}{f' ({detail})' if detail else ''}.",
-            *self._voter_lines(),
-            *self._import_lines(),
-        ]
-
-    def _import_lines(self) -> list[str]:
-        lines = []
-        for primary in self._cluster.primaries if "cluster_voters" in self._fields else ():
-            with suppress(AdminError):
-                if "import_stage" in info(self._cluster.client(primary), "cluster"):
-                    lines.append(f"[WARNING] {unfinished_import(show(primary.address))}.")
-        return lines
-
-    def _voter_lines(self) -> list[str]:
-        if "cluster_voters" not in self._fields:
-            return []
-        count, up = int(self._fields["cluster_voters"]), int(self._fields["cluster_voters_reachable"])
-        text = f"Unsharded: {up} of {count} voters are reachable"
-        if 2 * (up - 1) > count:
-            return [f"[OK] {text}."]
-        return [f"[WARNING] {text}, {'so none may fail' if 2 * up > count else 'which is no majority'}."]
 
     def require_paused(self, advice: str) -> None:
         """Raises AdminError unless the autopilot is off, or paused between steps."""

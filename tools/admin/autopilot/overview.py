@@ -4,26 +4,20 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import replace
 
 from starling.protocol.gossip.autopilot_state import Shape
-from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON, NODE_TIMEOUT_S
-from starling.tools.admin.autopilot.problems import Diagnosis
-from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, read_status
-from starling.tools.admin.checks.settings import drift
-from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields, show
+from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON
+from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
+from starling.tools.admin.client import Access, AdminError, Client, key_count
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
-from starling.tools.admin.nodes.busy import read_busy
-from starling.tools.admin.nodes.sickness import ENDED_BY, SICKNESS
+from starling.tools.admin.health.findings import Severity
+from starling.tools.admin.health.output import labelled, status_rows
+from starling.tools.admin.health.reading import ask_members, read_findings
 from starling.tools.admin.nodes.slot_usage import measured_bytes
-from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, parse_nodes
-from starling.tools.admin.settings.state import NodeSettings, read_settings
 
-_THREADS_MAX = 32
-_FLAGGED_TIMEOUT_S = 1.0
 _MEASURED_KEYS_MAX = 1_000_000
 _HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "version", "state")
 _NUMERIC = {"slots", "keys", "data"}
@@ -38,112 +32,20 @@ _LINKS = {"down": "no link", "syncing": "syncing"}
 
 
 def read_overview(client: Client, access: Access, *, with_sizes: bool = True) -> AutopilotStatus:
-    """Returns the coordinator's status, completed with what each member says about itself.
-
-    `with_sizes` includes what is costly to read: the sizes of the keys, and the settings.
-    """
-    status = _first_status(client, access)
-    coordinator = status.member(status.coordinator)
-    if coordinator is not None and coordinator.id != status.myself:
-        status = _from_coordinator(status, coordinator, access)
-    # A node that has met no other does not know its own IP address.
-    host = client.address[0]
-    named = [
-        replace(each, ip=each.ip or host) if each.id == status.myself else each for each in status.members
-    ]
-
-    settings: list[NodeSettings] = []
-
-    def ask(member: MemberStatus) -> tuple[MemberStatus, dict[str, str] | None]:
-        address = client.address if member.id == status.myself else member.address
-        timeout_s = _FLAGGED_TIMEOUT_S if member.health in ("fail", "pfail") else NODE_TIMEOUT_S
-        with closing(Client(address, access, timeout_s=timeout_s)) as own:
-            fields = _read_fields(own, member.id) if all(address) else None
-            member = _with_fields(member, fields)
-            if with_sizes and fields:
-                member = _with_size(own, member, fields)
-                found = read_settings(own, with_libraries=member.slots > 0)
-                settings.append(replace(found, node=member.name))
-            return member, fields
-
-    with ThreadPoolExecutor(_THREADS_MAX) as pool:
-        answers = list(pool.map(ask, named))
-    status = replace(status, members=tuple(member for member, _ in answers))
-    diagnosis = Diagnosis(status, {member.id: fields for member, fields in answers if fields is not None})
-    drifted = drift(sorted(settings, key=lambda each: each.node)) if status.state != "founding" else []
-    status = replace(
-        status, problems=diagnosis.problems(), warnings=(*status.warnings, *diagnosis.warnings(), *drifted)
-    )
+    """Returns the coordinator's status, completed with the findings and each member's own answers."""
+    report, findings = read_findings(client, access)
+    lesser = (each.text for each in findings if each.severity in (Severity.ERROR, Severity.WARNING))
+    status = replace(report.status, findings=tuple(findings), warnings=tuple(lesser))
+    if with_sizes:
+        answering = (each for each in status.members if each.answers)
+        sized, _ = ask_members(
+            client, access, status, answering, lambda own, each: _with_size(own, each, report.of(each).fields)
+        )
+        status = replace(status, members=tuple(sized.get(each.id, each) for each in status.members))
     # The coordinator does not know whether what it waits for can happen.
     if status.problems and status.state in ("waiting", "founding", "no-coordinator"):
         status = replace(status, reason=f"{_NEEDS_OPERATOR}: {status.problems[0].text}")
     return status
-
-
-def _first_status(client: Client, access: Access) -> AutopilotStatus:
-    """Returns the node's status or, if it is BUSY, that of another member."""
-    try:
-        return read_status(client, with_members=True)
-    except ServerError as error:
-        if error.code != "BUSY":
-            raise
-    busy = read_busy(client)
-    members = parse_nodes(busy.nodes, client.address) if busy.nodes else []
-    for member in sorted(members[1:], key=lambda each: bool(each.flags & UNUSABLE_FLAGS)):
-        with suppress(AdminError), closing(Client(member.address, access, timeout_s=NODE_TIMEOUT_S)) as other:
-            return replace(read_status(other, with_members=True), myself=members[0].id)
-    outcome = "No other node answers" if members else "Pass another node"
-    raise AdminError(f"{show(client.address)} is BUSY: {busy.sickness}. {outcome}")
-
-
-def _from_coordinator(status: AutopilotStatus, coordinator: MemberStatus, access: Access) -> AutopilotStatus:
-    try:
-        with closing(Client(coordinator.address, access, timeout_s=NODE_TIMEOUT_S)) as client:
-            theirs = read_status(client, with_members=True)
-    except AdminError as error:
-        # The text of BUSY advises SCRIPT KILL even for a script that has written.
-        cause = "it is BUSY" if isinstance(error, ServerError) and error.code == "BUSY" else error
-        return replace(
-            status, warnings=(*status.warnings, f"only the coordinator knows zones and sizes: {cause}")
-        )
-    if not theirs.myself == theirs.coordinator == coordinator.id:
-        return status
-    # Some warnings are about one node, such as those about its seeds.
-    warnings = tuple(dict.fromkeys((*theirs.warnings, *status.warnings)))
-    return replace(theirs, myself=status.myself, warnings=warnings)
-
-
-def _read_fields(client: Client, node_id: str) -> dict[str, str] | None:
-    """Returns what we may read of a member's INFO and CLUSTER INFO, or None if the member is not there."""
-    try:
-        own_id, *texts = client.pipeline([("CLUSTER", "MYID"), ("INFO",), ("CLUSTER", "INFO")])
-    except ServerError:
-        return {}  # It has refused our login.
-    except AdminError:
-        return None
-    if isinstance(own_id, ServerError) and own_id.code == "BUSY":
-        busy = read_busy(client)
-        return {SICKNESS: busy.sickness, ENDED_BY: busy.ended_by}
-    if isinstance(own_id, bytes) and own_id != node_id.encode():
-        return None
-    text = b"\n".join(each for each in texts if isinstance(each, bytes))
-    return parse_fields(text.decode(errors="replace").splitlines())
-
-
-def _with_fields(member: MemberStatus, fields: Mapping[str, str] | None) -> MemberStatus:
-    if not fields:
-        return replace(member, answers=fields is not None)
-    is_syncing = "1" in (fields.get("master_sync_in_progress"), fields.get("loading"))
-    link = fields.get("master_link_status", "")
-    return replace(
-        member,
-        answers=True,
-        zone=member.zone or fields.get("availability_zone", ""),
-        link="syncing" if link and is_syncing else link,
-        failover_blocked=fields.get("cluster_failover_blocked", ""),
-        sickness=fields.get(SICKNESS, ""),
-        version=fields.get("starling_version", ""),
-    )
 
 
 def _with_size(client: Client, member: MemberStatus, fields: Mapping[str, str]) -> MemberStatus:
@@ -175,7 +77,7 @@ def describe_shape(shape: Shape) -> str:
 
 def overview_lines(status: AutopilotStatus) -> list[str]:
     """Returns the summary, followed by a table of the members."""
-    summary = [f"{name and name + ':':<13}{text}" for name, text in _summary(status) if text]
+    summary = labelled(_summary(status))
     return [*summary, "", *_aligned(list(_rows(status)))] if _has_cluster(status) else summary
 
 
@@ -203,13 +105,8 @@ def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
         yield "Note", "no new step starts until `starling resume`"
     if not status.is_managed and not status.problems:
         yield "Note", f"{HOW_TO_TURN_ON}."
-    yield from (("Warning", warning) for warning in status.warnings)
-    for problem in status.problems:
-        yield "Problem", f"{problem.text}. An operator is needed."
-        for index, remedy in enumerate(problem.remedies):
-            yield "  Or" if index else "  Do", remedy.action + (":" if remedy.command else ".")
-            yield "", remedy.command and f"  {remedy.command}"
-            yield "", remedy.may_lose and f"This loses {remedy.may_lose}."
+    for finding in status.findings:
+        yield from status_rows(finding)
 
 
 def _actual(status: AutopilotStatus) -> str:

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, numeric, parse_address, show
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
+from starling.tools.admin.health.findings import Finding, Severity
 
 _T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
 _LISTED_MAX = 4
@@ -37,7 +38,7 @@ class MemberStatus:
     Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
     says that the member is drained, by its id or, where that is known, by its ordinal.
 
-    The last five fields are set only by read_overview(), which asks the member itself. `link` is up, syncing
+    The last five fields are set only in a ClusterReport, from the member's own answers. `link` is up, syncing
     or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness` says
     why it is sick.
     """
@@ -78,27 +79,8 @@ class MemberStatus:
 
 
 @dataclass(frozen=True)
-class Remedy:
-    """What an operator can do, the command that does it if there is one, and the data that it gives up."""
-
-    action: str
-    command: str = ""
-    may_lose: str = ""
-
-
-@dataclass(frozen=True)
-class Problem:
-    """A fault that lasts until an operator acts. `nodes` are ids, and the safest remedy is first."""
-
-    kind: str
-    nodes: tuple[str, ...]
-    text: str
-    remedies: tuple[Remedy, ...]
-
-
-@dataclass(frozen=True)
 class AutopilotStatus:
-    """One node's reply, to which read_overview() adds `problems`. See docs/reference/monitoring.md."""
+    """One node's reply, to which read_overview() adds `findings`. See docs/reference/monitoring.md."""
 
     state: str = "off"
     reason: str = ""
@@ -119,7 +101,12 @@ class AutopilotStatus:
     voters: tuple[str, ...] = ()
     step: StepStatus | None = None
     members: tuple[MemberStatus, ...] = ()
-    problems: tuple[Problem, ...] = ()
+    findings: tuple[Finding, ...] = ()
+
+    @property
+    def problems(self) -> list[Finding]:
+        """The findings that need an operator."""
+        return [each for each in self.findings if each.severity is Severity.CRITICAL]
 
     @property
     def is_managed(self) -> bool:
@@ -173,7 +160,11 @@ class AutopilotStatus:
         return found[0]
 
     def as_json(self) -> dict[str, Any]:
-        return asdict(self) | {"needs_operator": bool(self.problems)}
+        return asdict(self) | {
+            "findings": [each.as_json() for each in self.findings],
+            "problems": [{"kind": each.kind.code} | each.as_json() for each in self.problems],
+            "needs_operator": bool(self.problems),
+        }
 
 
 def read_status(client: Client, *, with_members: bool = False) -> AutopilotStatus:

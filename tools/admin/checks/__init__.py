@@ -1,1 +1,1 @@
-"""Finds what is wrong with a cluster, for `starling check`."""
+"""The checks that run before and after a change to a cluster."""

@@ -6,13 +6,27 @@ IMPORTING. An atomic migration is no fault, since the nodes finish or undo it by
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.units import show_bytes
 from starling.tools.admin.migration.migrations import Outcome, SlotMigration
 from starling.tools.admin.nodes.topology import Cluster, Member
+
+AGREEMENT = "[OK] All nodes agree about slots configuration."
+COVERAGE = f"[OK] All {SLOT_COUNT} slots covered."
+DISAGREEMENT = "Nodes don't agree about configuration!"
+
+
+class Views(NamedTuple):
+    """The part of a `Cluster` that the check reads."""
+
+    members: list[Member]
+    views: dict[str, list[Member]]
+    absent: dict[str, Member]
+    lost: dict[str, str]
 
 
 @dataclass
@@ -42,27 +56,24 @@ class Health:
         """Returns the check's result as the [OK], [WARNING] and [ERR] lines that `redis-cli --cluster check`
         prints.
         """
-        found = [
-            "[OK] All nodes agree about slots configuration."
-            if self.agreed
-            else "[ERR] Nodes don't agree about configuration!"
-        ]
+        found = [AGREEMENT if self.agreed else f"[ERR] {DISAGREEMENT}"]
         found += [f"[WARNING] {reason}" for reason in (self.lost | self.failed).values()]
         found += [f"[WARNING] {text}" for texts in self.open_slots.values() for text in texts]
         found += self.migrations
         if self.open_slots:
-            slots = ",".join(str(slot) for slot in sorted(self.open_slots))
-            found.append(f"[WARNING] The following slots are open: {slots}.")
-        if self.uncovered:
-            found.append(
-                f"[ERR] Not all {SLOT_COUNT} slots are covered by nodes: {show_ranges(self.uncovered)}."
-            )
-        else:
-            found.append(f"[OK] All {SLOT_COUNT} slots covered.")
-        return found
+            found.append(describe_open(self.open_slots))
+        return [*found, f"[ERR] {describe_uncovered(self.uncovered)}." if self.uncovered else COVERAGE]
 
 
-def check(cluster: Cluster, migrations: Sequence[SlotMigration] = ()) -> Health:
+def describe_open(slots: Iterable[int]) -> str:
+    return f"[WARNING] The following slots are open: {','.join(map(str, sorted(slots)))}."
+
+
+def describe_uncovered(slots: set[int]) -> str:
+    return f"Not all {SLOT_COUNT} slots are covered by nodes: {show_ranges(slots)}"
+
+
+def check(cluster: Cluster | Views, migrations: Sequence[SlotMigration] = ()) -> Health:
     """Checks slot agreement, unfinished migrations, unowned slots and unreachable nodes, using the CLUSTER
     NODES replies that `cluster` has already read.
 
@@ -72,7 +83,7 @@ def check(cluster: Cluster, migrations: Sequence[SlotMigration] = ()) -> Health:
     moving: set[int] = set().union(
         *(each.slots for each in migrations if {each.source_id, each.target_id} <= cluster.views.keys())
     )
-    covered = moving.union(*(member.slots for member in cluster.primaries))
+    covered = moving.union(*(member.slots for member in cluster.members if member.is_primary))
     signatures = {_signature(view, moving) for view in cluster.views.values()}
     # A node that is marked FAIL does not make the cluster unhealthy, but the operator must be warned of it.
     marks = {
@@ -88,7 +99,7 @@ def check(cluster: Cluster, migrations: Sequence[SlotMigration] = ()) -> Health:
     )
 
 
-def describe_migration(cluster: Cluster, migration: SlotMigration) -> str:
+def describe_migration(cluster: Cluster | Views, migration: SlotMigration) -> str:
     """Returns a line about a running atomic migration."""
     titles = {member.id: member.title for member in (*cluster.members, *cluster.absent.values())}
     source, target = (titles.get(each, each) for each in (migration.source_id, migration.target_id))
@@ -111,7 +122,7 @@ def _signature(view: list[Member], ignored: set[int]) -> str:
     return "|".join(sorted(f"{node_id}:{show_ranges(slots)}" for node_id, slots in owned.items() if slots))
 
 
-def _open_slots(cluster: Cluster) -> dict[int, list[str]]:
+def _open_slots(cluster: Cluster | Views) -> dict[int, list[str]]:
     found: dict[int, list[str]] = {}
     for member in cluster.members:
         for state, slots in (("migrating", member.migrating), ("importing", member.importing)):

@@ -108,13 +108,19 @@ def running_migrations(client: Client, dialect: Dialect | None = None) -> list[S
 
 def cluster_migrations(cluster: Cluster) -> list[SlotMigration]:
     """Returns each running migration that a reachable primary knows of."""
-    found: dict[str, SlotMigration] = {}
+    found: list[SlotMigration] = []
     for member in cluster.primaries:
         with suppress(AdminError):
-            for each in running_migrations(cluster.client(member)):
-                # Both ends list a migration, but only the target knows that it keeps failing.
-                if each.id not in found or each.outcome is Outcome.RETRYING:
-                    found[each.id] = each
+            found += running_migrations(cluster.client(member))
+    return distinct(found)
+
+
+def distinct(migrations: Iterable[SlotMigration]) -> list[SlotMigration]:
+    found: dict[str, SlotMigration] = {}
+    for each in migrations:
+        # Both ends list a migration, but only the target knows that it keeps failing.
+        if each.id not in found or each.outcome is Outcome.RETRYING:
+            found[each.id] = each
     return list(found.values())
 
 

@@ -14,11 +14,13 @@ from starling.protocol.error_texts import (
 class Cause(NamedTuple):
     """`command` is set if the primary will refuse the replica until a setting changes, and changes it.
     `is_local` says that the primary refuses the tools too, and accepts it only over the loopback interface.
+    `is_blocked` says that the replica gets no connection, or no data on it.
     """
 
     text: str
     command: str = ""
     is_local: bool = False
+    is_blocked: bool = False
 
     @property
     def is_refusal(self) -> bool:
@@ -51,5 +53,6 @@ def explain_link(fields: Mapping[str, str]) -> Cause | None:
         return None
     if error.startswith((LINK_FAILED, LINK_TIMED_OUT)):
         primary = f"{fields.get('master_host')}:{fields.get('master_port')}"
-        return Cause(f"{error}. Check that it can reach {primary}, and tls-replication and the certificates")
+        text = f"{error}. Check that it can reach {primary}, and tls-replication and the certificates"
+        return Cause(text, is_blocked=True)
     return next((cause for part, cause in _REFUSALS.items() if part in error), Cause(error))

@@ -169,7 +169,6 @@ class Cluster:
     `members` instead, as the seed node describes it, and has no view. Slots must not be moved on that basis.
 
     It waits for nodes that are loading their data, and the `report` callback receives their progress.
-    Without `waits_for_all`, it waits only for the seed node, and another's LOADING counts as an error.
     """
 
     def __init__(
@@ -181,9 +180,7 @@ class Cluster:
         report: Callable[[str], None] | None = None,
         allows_standalone: bool = False,
         allows_errors: bool = False,
-        waits_for_all: bool = True,
     ) -> None:
-        self._waits_for_all = waits_for_all
         self._report = report
         self._allows_errors = allows_errors
         self._allows_standalone = allows_standalone
@@ -241,10 +238,7 @@ class Cluster:
             self._mark_absent(member, member.condition)
             return
         try:
-            if self._waits_for_all:
-                members = self._view(member.address)
-            else:
-                members = parse_nodes(loaded_cluster_text(self.client(member), "NODES"), member.address)
+            members = self._view(member.address)
         except (UnreachableError, WaitTimeoutError) as error:
             self._mark_absent(member, str(error))
         except ServerError:

@@ -2,14 +2,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable
-from contextlib import nullcontext
-from types import SimpleNamespace
 from typing import NamedTuple
 
 import pytest
 
 from starling.tools import subcommands
-from starling.tools.admin.autopilot import overview
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -21,11 +18,10 @@ class Result(NamedTuple):
 
 
 @pytest.fixture
-def starling(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
+def starling(capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
     """Runs a command line against a simulated cluster, in virtual time. `meanwhile` is called once it has
     started. `code` is the exit code that it must have.
     """
-    monkeypatch.setattr(overview, "ThreadPoolExecutor", lambda _: nullcontext(SimpleNamespace(map=map)))
 
     def run(
         cluster: SimCluster, line: str, meanwhile: Callable[[], None] = lambda: None, code: int | None = None

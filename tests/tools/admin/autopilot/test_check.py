@@ -35,3 +35,6 @@ def test_a_refused_certificate_is_a_warning(starling):
     for subcommand in ("check", "status"):
         done = starling(cluster, f"{subcommand} {FIRST}")
         assert (done.code, "previous TLS certificate: it is not valid yet" in done.out) == (0, True)
+        assert "certificate-refused" in done.out
+    cluster.hosts[1].node.server.tls_reload_error = ""
+    assert "certificate-refused" not in starling(cluster, f"check {FIRST}").out

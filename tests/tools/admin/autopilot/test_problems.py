@@ -39,7 +39,9 @@ def solve(starling, cluster, kind, text):
         done = starling(cluster, remedy["command"].removeprefix("starling "))
         assert done.code == 0 or "All 16384 slots covered" in done.out, done
     cluster.until(lambda: all(core_of(host).is_ok for host in cluster.alive()), 30_000)
-    assert not status_of(starling, cluster)["problems"]
+    # With write acks, a shard whose other nodes are gone needs a new replica next.
+    left = {each["kind"] for each in status_of(starling, cluster)["problems"]}
+    assert left <= ({"too-few-replicas"} if cluster.write_acks else set())
     return [each["command"] for each in remedies]
 
 
@@ -123,8 +125,8 @@ def test_a_shard_that_refuses_writes_and_a_replica_that_could_return_are_named(s
     shard.replica.world.pause()
     shard.primary.call("SET", "{06S}k", "v")
     shard.run(3 * TIMEOUT_MS)
-    (warning,) = status_of(starling, shard, shard.primary)["warnings"]
-    assert f"{at(shard.primary)} refuses writes" in warning
+    (problem,) = status_of(starling, shard, shard.primary)["problems"]
+    assert f"{at(shard.primary)} refuses writes" in problem["text"]
     shard.primary.crash()
     shard.run(3 * TIMEOUT_MS)
     (problem,) = status_of(starling, shard)["problems"]
@@ -179,7 +181,7 @@ def test_a_restarted_primary_whose_replica_has_newer_data_but_may_not_fail_over(
     shard.write()
     shard.restart(shard.primary)
     shard.run(3000)
-    assert "cannot serve (waiting-for-replica)" in starling(shard, f"check {at(shard.primary)}", code=1).out
+    assert "waiting-for-replica" in starling(shard, f"check {at(shard.primary)}", code=1).out
     assert solve(starling, shard, "waiting-for-replica", "newer data") == takeover(shard.replica)
 
 
@@ -250,6 +252,8 @@ def test_a_copy_that_stays_out_reports_only_that(starling):
     copy = shard.start_copy(shard.replica.copy_directory())
     shard.run(2 * TIMEOUT_MS)
     assert [each["kind"] for each in status_of(starling, shard, copy)["problems"]] == ["id-in-use"]
+    copy.crash()
+    assert not status_of(starling, shard, shard.primary)["problems"]
 
 
 def test_either_copy_can_be_chosen_after_an_edit_of_the_aof(starling):

@@ -194,7 +194,7 @@ def test_resuming_the_named_replica_ends_an_outage(starling):
     shard.replica.world.resume()
     shard.until(lambda: shard.replica.node.core.me.owned, 10_000)
     shard.run(3 * TIMEOUT_MS)
-    assert f"start {at(shard.primary)} again" in starling(shard, f"status {at(shard.replica)}").out
+    assert f"Start {at(shard.primary)} again" in starling(shard, f"status {at(shard.replica)}").out
     shard.primary.start()
     assert_solved(starling, shard)
 
@@ -222,14 +222,15 @@ def test_adding_replicas_ends_the_warnings_about_write_acks(starling):
     shard.write()
     shard.primary.crash()
     shard.run(4 * TIMEOUT_MS)
-    (warning,) = status_of(starling, shard, shard.replica)["warnings"]
-    for advice in ("restart or add a replica", "Give it one more replica", None):
-        lines = starling(shard, f"check {at(shard.replica)}").out.splitlines()
-        found = [each for each in lines if "cluster-write-acks" in each and at(shard.replica) in each]
-        assert [advice in each for each in found] == [True] * bool(advice)
-        if advice:
-            command = warning.split("`")[1].replace("NEW-HOST:PORT", at(shard.add_host()))
-            follow(starling, shard, {"command": command})
+    for code in ("too-few-replicas", "no-extra-replica", None):
+        findings = status_of(starling, shard, shard.replica)["findings"]
+        found = [each for each in findings if shard.replica.node_id in each["nodes"]]
+        assert [each["code"] for each in found] == [code] * bool(code)
+        if code:
+            command = next(
+                each["command"] for each in found[0]["remedies"] if shard.replica.node_id in each["command"]
+            )
+            follow(starling, shard, {"command": command.replace("NEW-HOST:PORT", at(shard.add_host()))})
             shard.write()
 
 
@@ -240,7 +241,7 @@ def test_adding_a_node_to_a_self_managing_cluster_brings_writes_back(starling, r
     getattr(cluster, role).crash()
     cluster.send(cluster.primary.host, "INCR", COUNTER)
     cluster.run(4 * TIMEOUT_MS)
-    assert any("add a node" in each for each in status_of(starling, cluster)["warnings"])
+    assert remedy(starling, cluster, "Start a new node")
     cluster.add_host()
     cluster.until(lambda: not cluster.owner().node.server.lacks_in_sync_replicas, 10_000)
     cluster.write()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.admin.autopilot.overview import overview_lines
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, UnsupportedError, read_status
 from starling.tools.admin.client import AdminError
+from starling.tools.admin.health.autopilot import AUTOPILOT_WARNING
 from tests.tools.admin.fake_cluster import HOST, three_primaries
 
 A, B, C, D = (letter * 40 for letter in "abcd")
@@ -68,13 +71,15 @@ def test_the_summary_says_waiting_once() -> None:
 
 
 def test_the_overview_groups_the_members_by_shard() -> None:
-    assert overview_lines(STATUS) == [
+    assert overview_lines(replace(STATUS, findings=(AUTOPILOT_WARNING.found((), *STATUS.warnings),))) == [
         "Autopilot:   waiting",
         "Reason:      needs 1 more node",
         "Wanted:      3 shards with 1 replica each (6 nodes)",
         "Actual:      1 shard, 1 replica, 0 spares, 1 drained, 1 failed (4 nodes)",
         "Coordinator: s-0.svc:7000 (aaaaaaaa), term 2",
-        "Warning:     one zone holds a whole shard",
+        "Warning:     one zone holds a whole shard.",
+        "  Code:      autopilot-warning",
+        f"  Do:        {AUTOPILOT_WARNING.remedy}.",
         "",
         "shard  node           id        role        zone  slots   keys    data  state",
         "1      s-0.svc:7000   aaaaaaaa  primary     z1    16384  1,200  2.0 kB  ok",

@@ -149,7 +149,7 @@ def test_a_change_says_why_the_cluster_has_no_shape_yet(starling) -> None:
     refused = starling(
         blank_nodes(3, cluster_write_acks="1"), f"scale {FIRST} --replicas 1 --timeout 15", code=1
     )
-    assert "no shape yet" in refused.err
+    assert "no shape yet" in refused.out
     assert "cluster-write-acks is 1" in refused.err
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from starling.tools.admin.autopilot.status import MemberStatus, Remedy
+from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import show
+from starling.tools.admin.health.findings import Remedy
 
 _FIRST_AID = {
     "save-failed": ("stop-writes-on-bgsave-error no", "the writes since the last save"),

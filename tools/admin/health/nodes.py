@@ -1,0 +1,101 @@
+"""Finds the members that are down, loading or sick, or that we cannot ask."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from starling.tools.admin.autopilot.status import MemberStatus
+from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
+from starling.tools.admin.health.reports import ClusterReport
+from starling.tools.admin.health.sick_remedies import disk_remedies, script_remedies
+from starling.tools.admin.nodes.sickness import ENDED_BY
+
+SICK_PRIMARY = Kind(
+    "sick-primary",
+    Severity.CRITICAL,
+    "A primary cannot save writes, or a script blocks it",
+    "Hand over to a healthy replica, repair the disk or end the script",
+)
+NO_ANSWER = Kind(
+    "no-answer",
+    Severity.ERROR,
+    "A member does not answer, and the cluster has not marked it as FAIL",
+    "Start the node, or open its client port to this machine",
+)
+ACCESS_DENIED = Kind(
+    "access-denied",
+    Severity.ERROR,
+    "A member answers with an error, so it cannot be checked",
+    "Give the node the same users, passwords and limits as the others",
+)
+PRIMARY_LOADING = Kind(
+    "primary-loading", Severity.ERROR, "A primary is loading its data", "Wait for the load to finish"
+)
+NODE_LOADING = Kind(
+    "node-loading", Severity.WARNING, "A replica or spare is loading its data", PRIMARY_LOADING.remedy
+)
+NODE_FAILED = Kind(
+    "node-failed",
+    Severity.WARNING,
+    "A member is down and marked as FAIL",
+    "Start the node again, or replace it with a new one",
+)
+SICK_NODE = Kind(
+    "sick-node",
+    Severity.WARNING,
+    "A replica or spare cannot save writes, or a script blocks it",
+    "Repair its disk or free some space, or end the script",
+)
+CERTIFICATE_REFUSED = Kind(
+    "certificate-refused",
+    Severity.WARNING,
+    "A node has refused new TLS files, and keeps its previous certificate",
+    "Correct the files before the node restarts or that certificate expires",
+)
+
+
+def find(report: ClusterReport) -> Iterator[Finding]:
+    for member in report.members:
+        if member.id in report.nodes:
+            yield from _answering(report, member)
+        elif member.health == "fail" or not all(member.address):
+            yield _failed(report, member)
+        elif member.id in report.silent:
+            yield NO_ANSWER.found([member], report.silent[member.id])
+
+
+def _failed(report: ClusterReport, member: MemberStatus) -> Finding:
+    text = f"the {'replica' if member.primary else 'primary'} {member.name} has failed"
+    if report.status.is_managed or member.slots:
+        return NODE_FAILED.found([member], text)
+    removal = Remedy("If it is gone for good, remove it", f"starling del-node {report.entry} {member.id}")
+    return NODE_FAILED.found([member], text, Remedy("Start the node again"), removal)
+
+
+def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]:
+    node = report.of(member)
+    title = f"Node {member.name} ({member.id[:8]}...)"
+    if node.refusal:
+        is_login = node.refusal.startswith(("NOAUTH", "WRONGPASS", "NOPERM"))
+        cause = ", because its users or passwords differ" if is_login else ""
+        yield ACCESS_DENIED.found([member], f"{title} cannot be checked{cause}: {node.refusal.rstrip('.')}")
+    if node.is_loading:
+        yield (PRIMARY_LOADING if member.slots else NODE_LOADING).found(
+            [member], f"{title} is loading its data"
+        )
+    if member.sickness:
+        yield _sick(report, member)
+    if reason := node.fields.get("tls_reload_error", "").rstrip("."):
+        yield CERTIFICATE_REFUSED.found(
+            [member], f"{member.name} keeps its previous TLS certificate: {reason}"
+        )
+
+
+def _sick(report: ClusterReport, member: MemberStatus) -> Finding:
+    text, fields = f"{member.name} is sick: {member.sickness}", report.of(member).fields
+    synced = [each for each in report.live_replicas(member) if each.link == "up"]
+    if ENDED_BY in fields:
+        remedies = script_remedies(member, fields[ENDED_BY], synced)
+    else:
+        remedies = disk_remedies(member, fields.get("cluster_node_health", ""), synced)
+    return (SICK_PRIMARY if member.slots else SICK_NODE).found([member], text, *remedies)
