@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 from starling.cluster.node.clients.drain import LINGER_MS, drain
 from starling.cluster.node.clients.registry import GAVE_UP_MS
-from starling.cluster.node.standalone.tunnel import Stream, Tunnel
+from starling.cluster.node.standalone.tunnel import ABORTED, Stream, Tunnel
 from starling.cluster.node.world import HalfCloseEndpoint, Link, World
 
 _HELD_BYTES_MAX: Final = 1 << 14
@@ -156,8 +156,8 @@ class StandaloneClient:
         self._offered = None
         if self._stream is None:
             self.owner.returned(self)
-        elif reason and self.link.unsent_bytes():
-            self.link.abort()
+        elif reason == ABORTED or (reason and self.link.unsent_bytes()):
+            self.close_link()
         else:
             self.link.resume_reading()
             drain(self.owner.world, {self: self.owner.world.now_ms() + LINGER_MS})

@@ -36,6 +36,8 @@ LOGGED_OUT: Final = 8
 """From the primary: the client has yet to authenticate, until LOGGED_IN. Earlier releases ignore both."""
 LOGGED_IN: Final = 9
 
+ABORTED: Final = "aborted by the other end"
+
 WINDOW_BYTES: Final = 1 << 18
 FRAME_BYTES_MAX: Final = 1 << 15
 _CREDIT_STEP_BYTES: Final = WINDOW_BYTES // 4
@@ -325,7 +327,7 @@ class Stream(LinkOutput):
                 self._guarded(self._endpoint.connected, self)
             self.flush()
         elif kind == ABORT:
-            self.finish("aborted by the other end")
+            self.finish(ABORTED)
         elif kind == CLOSE:
             # Waiting for a paused reader would keep a killed client connected. The rest is at most a window.
             self._is_paused = False

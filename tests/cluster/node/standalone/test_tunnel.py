@@ -2,9 +2,11 @@
 
 import random
 import struct
+from unittest.mock import Mock
 
 import pytest
 
+from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES, Tunnel
 
 
@@ -159,3 +161,16 @@ def test_a_malformed_frame_closes_the_tunnel(kind, length, payload):
     pair.primary.received(struct.pack(">IBI", 99, kind, length) + payload)
     pair.settle()
     assert (pair.primary.link.is_aborted, served.events) == (True, ["the tunnel was closed"])
+
+
+@pytest.mark.parametrize(("ending", "is_closed"), [("abort", True), ("close", False)])
+def test_only_an_aborted_client_is_closed_while_the_kernel_has_its_replies(ending, is_closed):
+    pair, link = Pair(), Wire()
+    link.is_flushed, link.close, link.resume_reading = lambda: False, Mock(), Mock()
+    client = StandaloneClient(Mock(world=World()), by_tls=False)
+    client.connected(link)
+    client.offer(pair.relay)
+    pair.settle()
+    getattr(pair.served[0].link, ending)()
+    pair.settle()
+    assert link.close.called == is_closed
