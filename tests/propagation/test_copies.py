@@ -33,9 +33,11 @@ pure_python_only = pytest.mark.skipif(IS_COMPILED, reason="compiled classes cann
 
 
 @pytest.mark.timeout(1800 + COMMANDS // 100)
-def test_all_copies_equal_the_primary() -> None:
+@pytest.mark.ci_cases(1)
+@pytest.mark.parametrize("commands", [15_000, COMMANDS])
+def test_all_copies_equal_the_primary(commands) -> None:
     seed, counts, succeeded = FIRST_SEED, Counter(), set()
-    while counts["requests"] < COMMANDS:
+    while counts["requests"] < commands:
         history = draw_history(seed)
         run = Run(history, counts)
         try:
@@ -45,7 +47,7 @@ def test_all_copies_equal_the_primary() -> None:
         succeeded |= run.succeeded
         seed += 1
     print(f"Seeds {FIRST_SEED} to {seed - 1}: {dict(counts)}")
-    if COMMANDS >= COMMANDS_DEFAULT:
+    if commands >= COMMANDS_DEFAULT:
         assert counts.keys() >= {"replica", "AOF", "migration target", "new owner", "MIGRATE target"}
         assert {name for name in NAMES if SPECS[name].key_specs} <= succeeded
 
