@@ -12,6 +12,7 @@ server therefore calls tick() before it serves a client at any time after `stall
 from __future__ import annotations
 
 import random
+from collections.abc import Set
 from dataclasses import replace
 from functools import partial
 
@@ -24,7 +25,7 @@ from starling.cluster.core.components import Components
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.slot_marks import SlotMark
 from starling.cluster.core.effects import Address, ClusterEvent, Effect
-from starling.cluster.core.failover.obstacles import Obstacle
+from starling.cluster.core.failover.obstacles import Obstacle, data_obstacle
 from starling.cluster.core.message_dispatch import MessageDispatch
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.queries import Queries
@@ -319,6 +320,18 @@ class Core:
             return self._components.candidate.obstacle()
         is_stuck = self.replication.is_comparing_data and self._components.restart.needs_operator
         return Obstacle.WAITING_FOR_REPLICA if is_stuck else None
+
+    @property
+    def succession_obstacle(self) -> Obstacle | None:
+        """Why this replica would not stand for election if its primary failed now, or None."""
+        if self.settings.replica_no_failover:
+            return Obstacle.NO_FAILOVER
+        return data_obstacle(self._env, self.members, self.replication)
+
+    @property
+    def indirect_ids(self) -> Set[str]:
+        """The members that answer this node's probes only through other members."""
+        return self._components.prober.indirect_ids
 
     def read_lease_ends_ms(self) -> int:
         """Returns until when this primary may serve reads, as no successor can have acknowledged a write."""

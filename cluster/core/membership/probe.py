@@ -137,6 +137,8 @@ class Prober:
         self._indirect_requests: dict[str, dict[str, int]] = {}
         self._announced: tuple[object, ...] | None = None
         self.next_number = FIRST_PROBE_NUMBER
+        self.indirect_ids: set[str] = set()
+        """The members whose last ack came through another member. Votes are not relayed like that."""
 
     def deadline_ms(self) -> int | None:
         next_ms = min(self._next_ms, self._sample_due_ms) if self._sample else self._next_ms
@@ -424,6 +426,7 @@ class Prober:
         is_at_its_address = wait is None or message.number in wait.sent_ms
         if is_at_its_address:
             self._is_alive(source)
+            self.indirect_ids.discard(source.node_id)
         if self._tcp_fallback.answered(source, message.number):
             self.probe(source, indirect=True)
         self._listener.acked(source, message)
@@ -436,7 +439,8 @@ class Prober:
                 self._outbox.send(requester, indirect_ack)
 
     def forget(self, node_id: str) -> None:
-        """Drops the TCP fallback state of a member that has been removed."""
+        """Drops what is known of the path to a member that has been removed."""
+        self.indirect_ids.discard(node_id)
         self._tcp_fallback.forget(node_id)
 
     def reset_timeout(self, peer: Peer) -> None:
@@ -474,6 +478,7 @@ class Prober:
         peer = self._members.get(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
+            self.indirect_ids.add(peer.node_id)
 
 
 def period_ms(node_timeout_ms: int) -> int:

@@ -8,6 +8,7 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.keys.migrate import Transfers
+from starling.cluster.node.monitoring.succession import succession_fields
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.cron import Cron
@@ -92,6 +93,9 @@ class NodeInfo:
                 lags["cluster_node_health"] = self.cluster.core.me.health.label
                 lags["cluster_data_state"] = self.cluster.core.replication.data.state.label
                 lags |= self._unstored_fields()
+                replication = self.clients.server.replication
+                lags |= succession_fields(self.cluster.core, replication, self.world.now_ms())
+                lags["cluster_writing_initial_aof"] = int(self.persistence.aof_rewriter.blocks_shutdown)
             if self.cluster is not None and self.cluster.core.identity.holder_address:
                 lags["cluster_node_id_in_use"] = 1
             if sickness := self.clients.server.sickness:

@@ -384,14 +384,19 @@ class AofRewriter:
             self._log("notice", f"Starting automatic rewriting of AOF on {growth}% growth")
             self.start()
 
+    @property
+    def blocks_shutdown(self) -> bool:
+        """Whether the first base file is being written, or is about to be."""
+        is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
+        return self._aof.state == WAITING and (self._rewrite is not None or is_due)
+
     def stop(self, *, force: bool) -> str | None:
         """Kills any rewrite and fsyncs the AOF before shutdown. The file stays open, because the shutdown may
         still fail.
 
         Returns an error message if the first base file is not written yet, unless `force` is set.
         """
-        is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
-        if self._aof.state == WAITING and (self._rewrite is not None or is_due):
+        if self.blocks_shutdown:
             if not force:
                 self._log("warning", "Writing initial AOF, can't exit.")
                 return "Writing initial AOF, can't exit."

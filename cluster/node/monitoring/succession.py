@@ -1,0 +1,42 @@
+"""The CLUSTER INFO fields that say whether a failover would work now, for `starling status --can-stop`."""
+
+from __future__ import annotations
+
+from starling.cluster.core.core import Core
+from starling.cluster.replication.replication import Replication
+from starling.protocol.data_state import DataState
+
+_LAG_MAX_MS = 2500
+"""A replica acks once a second, so this allows for one late ack."""
+
+
+def succession_fields(core: Core, replication: Replication, now_ms: int) -> dict[str, str | int]:
+    fields: dict[str, str | int] = {}
+    if core.me.is_replica:
+        fields["cluster_successor_status"] = _successor_status(core)
+    else:
+        fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replication, now_ms)))
+    if core.indirect_ids:
+        fields["cluster_indirect_ids"] = " ".join(sorted(core.indirect_ids))
+    if core.is_failing_over or core.voters.are_changing:
+        fields["cluster_pending_change"] = "failover" if core.is_failing_over else "voters"
+    return fields
+
+
+def _successor_status(core: Core) -> str:
+    if obstacle := core.succession_obstacle:
+        return obstacle.value
+    is_current = core.replication.data.state is DataState.CURRENT
+    return "ok" if is_current and core.replication.data_age_ms <= _LAG_MAX_MS else "behind"
+
+
+def _in_sync_ids(core: Core, replication: Replication, now_ms: int) -> set[str]:
+    ids = {
+        replica.node_id
+        for replica in replication.replicas
+        if replica.is_online and now_ms - replica.ack_ms <= _LAG_MAX_MS and replica.node_id in core.peers
+    }
+    if core.settings.write_acks or core.has_in_sync_record:
+        # Until a proposal is agreed, a voter may go by either set.
+        return ids.intersection(core.agreed_in_sync or (), core.proposed_in_sync or ())
+    return ids
