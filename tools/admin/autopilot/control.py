@@ -38,6 +38,8 @@ NODE_TIMEOUT_S = 3.0
 _CHANGE_TIMEOUT_S = 8.0
 """A node answers a change within 5 s, if only with TRYAGAIN."""
 _POLL_S = 0.2
+_SURVEY_POLL_S = 0.5
+"""The pause after a poll that has asked every member."""
 _REACTION_S = 2.0
 _DIAGNOSE_S = 5.0
 _FALLBACKS_MAX = 16
@@ -78,7 +80,7 @@ class Control:
         self._cluster_id = ""
         self._revision = 0
         self._reported_s: dict[str, float] = {}
-        self._line = self._reported_line = ""
+        self._line = self._reported_line = self._objection = ""
         self._line_since_s = self._started_s
 
     def close(self) -> None:
@@ -117,16 +119,35 @@ class Control:
                 sleep_unless(lambda: False, _POLL_S)
         return _progress_line(self.status)
 
-    def wait_stable(self, check: Callable[[], None] = lambda: None) -> None:
+    def wait_stable(
+        self, check: Callable[[], None] = lambda: None, fault: Callable[[Client], str] = lambda _client: ""
+    ) -> None:
         """Waits until the cluster has its shape and nothing is left to do. `check` runs before each poll, and
-        can end the wait with an AdminError.
+        can end the wait with an AdminError. The wait also lasts while `fault` returns a sentence.
         """
 
         def is_stable() -> bool:
             check()
-            return self._is_current() and self.status.is_stable
+            if not (self._is_current() and self.status.is_stable):
+                return False
+            self._objection = fault(self.client)
+            return not self._objection
 
         self._until("a stable cluster", is_stable)
+
+    def wait_for(self, what: str, ask: Callable[[Client], tuple[AutopilotStatus, str]]) -> None:
+        """Waits until `ask` returns no objection with the status. This needs no autopilot."""
+
+        def attempt() -> bool:
+            status, objection = ask(self.client)
+            self._require_same_cluster(status)
+            self._accept(status)
+            self._objection = objection
+            if objection and status.cluster_state != "ok":
+                self._switch_node()
+            return not objection
+
+        self._until(what, attempt)
 
     def wait_idle(self) -> None:
         """Waits until no step is open."""
@@ -176,20 +197,26 @@ class Control:
         """Raises UnstableClusterError if another node, or the same one later, may know more."""
         status = read_status(self.client, with_members=with_members or self._is_new_client)
         self._expects_node = False
-        where = show(self.client.address)
-        if self._cluster_id and status.cluster_id != self._cluster_id:
-            raise UnstableClusterError(f"{where} is not a member of this cluster")
+        self._require_same_cluster(status)
         if not status.is_managed:
+            where = show(self.client.address)
             raise AdminError(f"the cluster of {where} does not manage itself. {HOW_TO_TURN_ON}")
-        self.status, self._answered_s, self._answered_at = status, clock_s(), self.client.address
-        # An attempt at founding can be abandoned, together with its cluster id.
-        if self._is_new_client and status.state != "founding":
-            self._cluster_id, self._is_new_client = status.cluster_id, False
-            usable = [each for each in status.members if each.ip and each.health == "ok" and not each.leaving]
-            self._fallbacks = deque(each.address for each in usable[:_FALLBACKS_MAX])
+        self._accept(status)
         if status.state in ("founding", "no-coordinator"):
             raise UnstableClusterError(status.summary)
         return status
+
+    def _require_same_cluster(self, status: AutopilotStatus) -> None:
+        if self._cluster_id and status.cluster_id != self._cluster_id:
+            raise UnstableClusterError(f"{show(self.client.address)} is not a member of this cluster")
+
+    def _accept(self, status: AutopilotStatus) -> None:
+        self.status, self._answered_s, self._answered_at = status, clock_s(), self.client.address
+        # An attempt at founding can be abandoned, together with its cluster id.
+        if self._is_new_client and status.state != "founding" and (status.is_managed or status.shards):
+            self._cluster_id, self._is_new_client = status.cluster_id, False
+            usable = [each for each in status.members if each.ip and each.health == "ok" and not each.leaving]
+            self._fallbacks = deque(each.address for each in usable[:_FALLBACKS_MAX])
 
     def _switch_node(self) -> None:
         """Alternates between the given name, which may lead to another node each time, and known members."""
@@ -208,10 +235,11 @@ class Control:
         """Repeats `attempt` until it returns True. Raises WaitTimeoutError, and errors that will not pass."""
         begun_s = clock_s()
         while True:
+            self._objection = ""
             try:
                 if attempt():
                     return
-                line = _progress_line(self.status)
+                line = self._objection or _progress_line(self.status)
             except AdminError as error:
                 if self._expects_node or not is_transient(error):
                     raise
@@ -228,7 +256,7 @@ class Control:
                 )
                 raise WaitTimeoutError(f"timed out after {limit_s:g} s waiting for {what} ({reason})")
             self._progress(line)
-            sleep_unless(lambda: False, _POLL_S)
+            sleep_unless(lambda: False, _SURVEY_POLL_S if self._objection else _POLL_S)
 
     def _lasting_problem(self) -> str:
         if self.status.state not in ("founding", "no-coordinator", "waiting"):

@@ -134,9 +134,9 @@ class AutopilotStatus:
     def member(self, node_id: str) -> MemberStatus | None:
         return next((each for each in self.members if each.id == node_id), None)
 
-    def find(self, name: str) -> MemberStatus:
-        """Returns the member that `name` identifies: an id, a unique id prefix, HOST:PORT with any name of
-        the host, or an announced hostname or its first label. Raises AdminError unless exactly one matches.
+    def matching(self, name: str) -> list[MemberStatus]:
+        """Returns the members that `name` may mean: an id, an id prefix, HOST:PORT with any name of the host,
+        or an announced hostname or its first label.
         """
         members = self.members
         if ":" in name:
@@ -150,6 +150,11 @@ class AutopilotStatus:
             found = [
                 each for each in members if each.is_called(name) or (is_prefix and each.id.startswith(name))
             ]
+        return found
+
+    def find(self, name: str) -> MemberStatus:
+        """Raises AdminError unless exactly one member matches `name`."""
+        found = self.matching(name)
         if not found:
             raise AdminError(f"'{name}' matches no node of this cluster; pass an id, HOST:PORT or a hostname")
         if len(found) > 1:

@@ -14,17 +14,21 @@ from starling.protocol.error_texts import (
     is_too_few_nodes,
 )
 from starling.tools.admin.access import with_access
+from starling.tools.admin.autopilot.can_stop import answer_from, await_answer
 from starling.tools.admin.autopilot.control import NODE_TIMEOUT_S, Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
 from starling.tools.admin.autopilot.status import AutopilotStatus
 from starling.tools.admin.client import Access, Address, AdminError, Client, parse_address, show
+from starling.tools.admin.health.diagnosis import diagnose
+from starling.tools.admin.health.findings import Severity
+from starling.tools.admin.health.reading import read_report
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.output import print_error, say
 
 app = typer.Typer()
 
 NEEDS_OPERATOR = 3
-"""The exit code of `status --check`. An unreachable node gives 1, and a usage error 2."""
+"""The exit code of `status --check` and `--can-stop`. An unreachable node gives 1, and a usage error 2."""
 
 Timeout = Annotated[
     float | None,
@@ -41,10 +45,9 @@ AsJson = Annotated[
 
 
 @contextmanager
-def _control(
-    where: str, access: Access, timeout_s: float | None, as_json: bool, *, may_be_starting: bool = False
+def _session(
+    where: str, access: Access, timeout_s: float | None, as_json: bool, *, may_be_starting: bool
 ) -> Iterator[Control]:
-    """Opens a session, and prints the JSON status at its end if that is wanted."""
     if timeout_s is not None and not timeout_s > 0:  # This also rejects NaN.
         raise AdminError("--timeout must be above 0")
     control = Control(
@@ -61,6 +64,15 @@ def _control(
         except KeyboardInterrupt:
             print_error("starling: interrupted. The cluster carries on with any change that it has accepted")
             raise typer.Exit(130) from None
+
+
+@contextmanager
+def _control(
+    where: str, access: Access, timeout_s: float | None, as_json: bool, *, may_be_starting: bool = False
+) -> Iterator[Control]:
+    """Opens a session, and prints the JSON status at its end if that is wanted."""
+    with _session(where, access, timeout_s, as_json, may_be_starting=may_be_starting) as control:
+        yield control
         if as_json:
             _print_status(_final_status(control, access), as_json=True)
 
@@ -70,6 +82,12 @@ def _first_problem(access: Access, address: Address) -> str:
         for problem in read_overview(client, access, with_sizes=False).problems:
             return f"needs an operator: {problem.text}; `starling status {show(address)}` says what to do"
     return ""
+
+
+def _first_fault(access: Access, client: Client) -> str:
+    """The autopilot stays stable until a death is noticed, and through faults that it cannot mend."""
+    findings = diagnose(read_report(client, access))
+    return next((each.text for each in findings if each.severity >= Severity.ERROR), "")
 
 
 def _final_status(control: Control, access: Access) -> AutopilotStatus:
@@ -93,10 +111,24 @@ def _conclude(line: str, as_json: bool) -> None:
 @with_access
 def status(
     where: EntryNode,
-    wait: Annotated[bool, typer.Option("--wait", help="First wait until the cluster is stable.")] = False,
+    wait: Annotated[
+        bool,
+        typer.Option(
+            "--wait", help="First wait until the cluster is stable, and has no critical finding or error."
+        ),
+    ] = False,
     check: Annotated[
         bool, typer.Option("--check", help="Exit with code 3 if the cluster needs an operator.")
     ] = False,
+    can_stop: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NODE",
+            help="Say only whether a clean stop of this node (HOST:PORT or id), even for good, would lose no "
+            "data and leave every slot writable. If not, exit with code 3. With --wait, wait for a yes.",
+            show_default=False,
+        ),
+    ] = None,
     timeout: Timeout = None,
     as_json: AsJson = False,
     *,
@@ -104,19 +136,28 @@ def status(
 ) -> None:
     """Show a cluster's members, what its autopilot is doing, and any problem that needs an operator.
 
-    Without --wait and --check, the exit code is 0 whenever the node answers.
+    Without --wait, --check and --can-stop, the exit code is 0 whenever the node answers.
     """
-    if wait and check:
-        raise AdminError("--wait and --check are mutually exclusive")
+    if check and (wait or can_stop is not None):
+        raise AdminError(f"{'--wait' if wait else '--can-stop'} and --check are mutually exclusive")
+    if timeout is not None and not wait:
+        raise AdminError("--timeout requires --wait")
+    if can_stop is not None:
+        with _session(where, access, timeout, as_json, may_be_starting=True) as control:
+            if wait:
+                answer = await_answer(control, access, can_stop)
+            else:
+                answer = answer_from(read_report(control.client, access), can_stop)
+        for line in [json.dumps(answer.as_json())] if as_json else answer.lines():
+            say(line)
+        raise typer.Exit(0 if answer.is_yes else NEEDS_OPERATOR)
     if not wait:
-        if timeout is not None:
-            raise AdminError("--timeout requires --wait")
         with closing(Client(parse_address(where), access)) as client:
             found = read_overview(client, access)
         _print_status(found, as_json=as_json)
         raise typer.Exit(NEEDS_OPERATOR if check and found.problems else 0)
     with _control(where, access, timeout, as_json, may_be_starting=True) as control:
-        control.wait_stable()
+        control.wait_stable(fault=partial(_first_fault, access))
         if not as_json:
             _print_status(_final_status(control, access), as_json=False)
 

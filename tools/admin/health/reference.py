@@ -31,6 +31,15 @@ as an error instead of a critical finding.
 | code | severity | meaning | remedy |
 |---|---|---|---|
 """
+_STOPS = """
+## Before a stop
+
+Only [`status --can-stop`](operations.md#whether-a-node-can-stop) shows these. An error is a no for now, and a
+critical finding is a no that also ends `--wait`. A warning comes with a yes, and says what the stop costs.
+
+| code | severity | meaning | remedy |
+|---|---|---|---|
+"""
 
 
 def declared_kinds() -> list[Kind]:
@@ -42,7 +51,12 @@ def declared_kinds() -> list[Kind]:
 
 
 def findings_page() -> str:
-    return _INTRODUCTION + "".join(
-        f"| `{each.code}` | {each.severity.label} | {each.meaning}. | {each.remedy}. |\n"
-        for each in declared_kinds()
+    kinds = declared_kinds()
+    of_stops = [each for each in kinds if each.code.startswith("stop-")]
+    return _INTRODUCTION + _rows([each for each in kinds if each not in of_stops]) + _STOPS + _rows(of_stops)
+
+
+def _rows(kinds: list[Kind]) -> str:
+    return "".join(
+        f"| `{each.code}` | {each.severity.label} | {each.meaning}. | {each.remedy}. |\n" for each in kinds
     )

@@ -1,0 +1,85 @@
+"""Asks the nodes whether one of them can stop, and prints the answer of `starling status --can-stop`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from starling.tools.admin.autopilot.control import Control
+from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
+from starling.tools.admin.client import Access, Client
+from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.admin.health.findings import Finding, Severity, worst
+from starling.tools.admin.health.output import tagged_lines
+from starling.tools.admin.health.reading import read_report
+from starling.tools.admin.health.reports import ClusterReport
+from starling.tools.admin.health.stopping import allows_stop, missing_facts, stop_findings
+from starling.tools.output import print_error
+
+
+@dataclass(frozen=True)
+class Answer:
+    """`node_id` is empty if the members are not known well enough to look `name` up."""
+
+    name: str
+    node_id: str
+    findings: list[Finding]
+
+    @property
+    def is_yes(self) -> bool:
+        return allows_stop(self.findings)
+
+    @property
+    def needs_operator(self) -> bool:
+        return worst(self.findings) is Severity.CRITICAL
+
+    def lines(self) -> list[str]:
+        title = f"{self.name} ({self.node_id[:8]})" if self.node_id else self.name
+        when = ", and waiting will not change that" if self.needs_operator else " now"
+        verdict = f"[OK] {title} can stop" if self.is_yes else f"[ERR] {title} cannot stop{when}"
+        return [*(line for each in self.findings for line in tagged_lines(each)), verdict]
+
+    def as_json(self) -> dict[str, Any]:
+        return {
+            "node": self.node_id,
+            "can_stop": self.is_yes,
+            "needs_operator": self.needs_operator,
+            "findings": [each.as_json() for each in self.findings],
+        }
+
+
+def answer_from(report: ClusterReport, name: str) -> Answer:
+    """Raises AdminError unless `name` identifies a member."""
+    if found := missing_facts(report):
+        return Answer(name, "", found)
+    member = _member_called(report.status, name)
+    return Answer(member.name, member.id, stop_findings(report, member.id))
+
+
+def _member_called(status: AutopilotStatus, name: str) -> MemberStatus:
+    """A node that has lost its disk shares its address with its old ids. The process that runs is meant."""
+    found = status.matching(name)
+    if len({each.name for each in found}) == 1:
+        return max(found, key=lambda each: (bool(each.answers), each.health != "fail"))
+    return status.find(name)
+
+
+def await_answer(control: Control, access: Access, name: str) -> Answer:
+    """Returns a yes, a no that waiting cannot change, or the no that stands at the timeout."""
+    latest: Answer | None = None
+
+    def ask(client: Client) -> tuple[AutopilotStatus, str]:
+        nonlocal latest
+        latest = None
+        report = read_report(client, access)
+        latest = answer_from(report, name)
+        return report.status, "" if latest.is_yes or latest.needs_operator else latest.findings[0].text
+
+    try:
+        control.wait_for(f"a safe moment to stop {name}", ask)
+    except WaitTimeoutError as error:
+        if latest is None or latest.is_yes:
+            raise
+        print_error(f"starling: {error}")
+    assert latest is not None
+    return latest

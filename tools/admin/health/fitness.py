@@ -1,0 +1,140 @@
+"""Which members can be relied on to vote, to acknowledge writes or to take over.
+
+A `why_not_` method returns a phrase to follow the member's name, or "" if the member can be relied on. What a
+member has not reported counts against it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from starling.tools.admin.autopilot.status import MemberStatus
+from starling.tools.admin.client import key_count
+from starling.tools.admin.health.reports import ClusterReport, NodeReport
+
+NO_FAILOVER = "has cluster-replica-no-failover or replica-priority 0"
+_LAG_MAX_S = 2
+_LAG_MAX_BYTES = 32 << 20
+"""A replica must catch up within the shutdown. The offsets are read one by one, so some gap is normal."""
+
+
+class Fitness:
+    def __init__(self, report: ClusterReport) -> None:
+        self._report = report
+        self.by_id = {each.id: each for each in report.members}
+        self.voter_ids = voter_ids(report.best)
+        self.quorum = len(self.voter_ids) // 2 + 1
+        self.is_unsharded = "cluster_unsharded" in report.best.fields
+        # A node that is cut off suspects all the others.
+        judges = (report.of(each) for each in report.members if each.id in self.voter_ids)
+        self._suspects = {node_id for each in judges if each.is_ok for node_id in each.suspects}
+
+    def why_not_up(self, member: MemberStatus) -> str:
+        node = self._report.of(member)
+        if not member.answers:
+            return "is down" if self._report.is_down(member) else "does not answer"
+        if node.is_loading:
+            return "is loading its data"
+        if not node.view:
+            return f"is sick: {member.sickness}" if member.sickness else "does not report its state"
+        if "shutdown_in_milliseconds" in node.fields:
+            return "is shutting down"
+        if not node.is_ok:
+            return "reports cluster_state:fail"
+        return "is flagged as failing" if member.id in self._suspects else ""
+
+    def why_not_well(self, member: MemberStatus) -> str:
+        if self._report.of(member).fields.get("cluster_config_save_status") == "err":
+            return "cannot write its nodes.conf"
+        return self.why_not_up(member) or (member.sickness and f"is sick: {member.sickness}")
+
+    def why_not_synced(self, replica: MemberStatus) -> str:
+        node, primary = self._report.of(replica), self._report.of(self.by_id[replica.primary])
+        if reason := self.why_not_up(replica):
+            return reason
+        if replica.link != "up":
+            return "is still syncing" if replica.link == "syncing" else "has not synced with its primary"
+        listed = primary.fields.get("cluster_in_sync_ids")
+        is_listed = self._seems_in_sync(replica) if listed is None else replica.id in listed.split()
+        gap_bytes = primary.number("master_repl_offset") - node.number("slave_repl_offset")
+        return "" if is_listed and gap_bytes <= _LAG_MAX_BYTES else "is not in sync"
+
+    def _seems_in_sync(self, replica: MemberStatus) -> bool:
+        """Release 1.1 lists its replicas only by address, so all the linked ones must be recent."""
+        primary = self.by_id[replica.primary]
+        node = self._report.of(primary)
+        lines = (node.fields.get(f"slave{index}", "") for index in range(node.number("connected_slaves")))
+        recent = sum(
+            "state=online" in each and int(each.rpartition("lag=")[2]) <= _LAG_MAX_S for each in lines
+        )
+        linked = sum(each.link == "up" for each in self._report.replicas(primary))
+        return recent >= linked and replica.in_sync is not False
+
+    def why_not_successor(self, replica: MemberStatus) -> str:
+        node = self._report.of(replica)
+        if not self.why_not_up(replica) and "nofailover" in node.view[0].flags:
+            return NO_FAILOVER
+        if reason := self.why_not_well(replica) or self.why_not_synced(replica):
+            return reason
+        assumed = "apply-error" if node.fields.get("slave_apply_status") == "err" else "ok"  # Release 1.1
+        if (status := node.fields.get("cluster_successor_status", assumed)) != "ok":
+            return f"reports cluster_successor_status:{status}"
+        if self.is_unsharded and replica.id not in self.voter_ids:
+            return "does not vote yet"
+        return "" if self._is_surely_electable(replica) else "may be outside the in-sync set"
+
+    def _is_surely_electable(self, replica: MemberStatus) -> bool:
+        """Release 1.1 tells only the coordinator who is in its in-sync set. Without one, we know that the set
+        has `write_acks` members, so fewer than that may be unfit.
+        """
+        primary = self.by_id[replica.primary]
+        node = self._report.of(primary)
+        if "cluster_in_sync_ids" in node.fields or replica.in_sync or not node.number("write_acks"):
+            return True
+        others = self._report.replicas(primary)
+        unfit = sum(each.health != "fail" and bool(self.why_not_synced(each)) for each in others)
+        return unfit < node.number("write_acks")
+
+    def synced_replicas(self, primary: MemberStatus) -> list[MemberStatus]:
+        return [each for each in self._report.replicas(primary) if not self.why_not_synced(each)]
+
+    def absent_voters(self) -> dict[str, str]:
+        """Returns a sentence for each voter that cannot vote, by id."""
+        voters = (self.by_id.get(each) or MemberStatus(each) for each in sorted(self.voter_ids))
+        return {each.id: f"{each.name} {reason}" for each in voters if (reason := self.why_not_well(each))}
+
+    def unreached_voters(self, member: MemberStatus) -> dict[str, str]:
+        """Likewise for the voters whose votes would not arrive at `member`."""
+        node = self._report.of(member)
+        ids = node.suspects.union(node.fields.get("cluster_indirect_ids", "").split()) & self.voter_ids
+        return {
+            each: f"{member.name} cannot reach {self.by_id[each].name} on the cluster bus"
+            for each in sorted(ids & self.by_id.keys())
+        }
+
+    def usable_spares(self) -> list[MemberStatus]:
+        spares = (each for each in self._report.members if each.role == "spare" and not each.leaving)
+        return [
+            each
+            for each in spares
+            if not (self.why_not_well(each) or key_count(self._report.of(each).fields))
+        ]
+
+
+def voter_ids(node: NodeReport) -> set[str]:
+    listed = node.fields.get("cluster_voter_ids")
+    return {each.id for each in node.view if each.slots} if listed is None else {*listed.split()}
+
+
+def replicas_needed(nodes: Iterable[NodeReport]) -> tuple[int, str]:
+    """Returns the most replicas that one of the nodes needs for a write, and the directive that says so."""
+    found = [(0, "")]
+    for node in nodes:
+        found.append((write_acks(node), "cluster-write-acks"))
+        if node.directive("min-replicas-max-lag") != "0":
+            found.append((int(node.directive("min-replicas-to-write") or 0), "min-replicas-to-write"))
+    return max(found)
+
+
+def write_acks(node: NodeReport) -> int:
+    return int(node.directive("cluster-write-acks") or 0)
