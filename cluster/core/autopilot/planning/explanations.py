@@ -49,7 +49,9 @@ def obstacles(survey: Survey) -> Iterator[str]:
                 "or replica-priority 0, or are sick"
             )
     for shard in survey.final:
-        yield from (f"waiting for {each.address} to finish its full sync" for each in shard.syncing)
+        yield from (
+            f"waiting for {each.address} to sync with {shard.primary.address}" for each in shard.syncing
+        )
 
 
 def absences(survey: Survey) -> Iterator[str]:

@@ -20,7 +20,7 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ("0 | 1 | 2 5 ; 6-", "needs 2 more nodes"),
         ("0 3? | 1 4 | 2 5 ; 6", "waiting for n3 to respond"),
         ("0 3! 6 | 1 4 | 2 5", "n3 is down and its shard is complete again; removing it in 300 s"),
-        ("0 3!! 6~ | 1 4 | 2 5", "waiting for n6 to finish its full sync"),
+        ("0 3!! 6~ | 1 4 | 2 5", "waiting for n6 to sync with n0"),
         ("0 3!! 6 | 1 4 | 2 5", "REMOVE 3 0"),
         ("0 3-! 6 | 1 4 | 2 5", "REMOVE 3 0"),
         ("0 3 | 1 4 | 2 5 ; 6!", ""),
@@ -34,12 +34,12 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ),
         # Surplus
         ("0 3 6 | 1 4 | 2 5", "RELEASE 6 0"),
-        ("0 3~ 6~ | 1 4 | 2 5", "waiting for n3 to finish its full sync"),
+        ("0 3~ 6~ | 1 4 | 2 5", "waiting for n3 to sync with n0"),
         ("0a 3a 6b | 1b 4c | 2c 5a", "RELEASE 3 0"),
         ("0 3 | 1 4 | 2 5 | empty 6 7", "RELEASE 7 6"),
         # Drain
         ("0 3- | 1 4 | 2 5 ; 6", "ATTACH 6 0"),
-        ("0 3- 6~ | 1 4 | 2 5", "waiting for n6 to finish its full sync"),
+        ("0 3- 6~ | 1 4 | 2 5", "waiting for n6 to sync with n0"),
         ("0 3- 6 | 1 4 | 2 5", "RELEASE 3 0"),
         ("0 3- | 1 4 | 2 5", "needs 1 more node"),
         ("0- 3 | 1 4 | 2 5", "FAILOVER 3 0"),
