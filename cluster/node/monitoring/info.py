@@ -8,6 +8,7 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.keys.migrate import Transfers
+from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.monitoring.succession import succession_fields
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
@@ -98,6 +99,8 @@ class NodeInfo:
                 lags["cluster_writing_initial_aof"] = int(self.persistence.aof_rewriter.blocks_shutdown)
             if self.cluster is not None and self.cluster.core.identity.holder_address:
                 lags["cluster_node_id_in_use"] = 1
+            if reason := why_not_ready(self.clients.server):
+                lags["cluster_not_ready"] = " ".join(reason.split())
             if sickness := self.clients.server.sickness:
                 lags["cluster_node_sickness"] = " ".join(sickness.split())
             if self.cluster is not None and (obstacle := self.cluster.core.failover_obstacle):
