@@ -48,9 +48,10 @@ class SettingsCopy:
         if self._is_wanted and new.shared.unavailable:
             raise AdminError(f"--with-settings cannot change the target: {new.shared.unavailable}")
         found: Entries = {}
+        secrets: dict[str, int] = {}
         for kind, name, theirs, ours in _differences(old, new):
             is_kept = kind == DIRECTIVE and _stays(name, theirs)
-            values = describe(kind, name, {"the source": theirs, "the target": ours})
+            values = describe(kind, name, {"the source": theirs, "the target": ours}, secrets)
             self._report(f"{title(kind, name)} differs: {values}{' (never copied)' if is_kept else ''}")
             if not is_kept:
                 found[kind, name] = theirs

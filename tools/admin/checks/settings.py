@@ -64,15 +64,15 @@ def differences(clients: Iterable[Client], owners: Container[Address] = ()) -> l
 def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> list[str]:
     """Describes what differs between the nodes, and between a node and the shared state."""
     found = []
+    secrets: dict[str, int] = {}
     waiting = [each.node for each in nodes if not each.shared.is_current]
     if waiting and any(each.shared.version for each in nodes):
         found.append(f"the shared state may be outdated on {some_nodes(waiting, in_full=in_full)}")
     for kind in KINDS:
         for name, by_node in differing(kind, nodes).items():
             effect = f", so {_CONSEQUENCES[name]}" if kind == DIRECTIVE and name in _CONSEQUENCES else ""
-            found.append(
-                f"{title(kind, name)} differs{effect}: {describe(kind, name, by_node, in_full=in_full)}"
-            )
+            values = describe(kind, name, by_node, secrets, in_full=in_full)
+            found.append(f"{title(kind, name)} differs{effect}: {values}")
     found += deviations(nodes, _DEVIATIONS, in_full=in_full)
     if not in_full and (more := found[_LINES_MAX:]):
         found[_LINES_MAX:] = [f"`starling config diff` shows {counted(len(more), 'more difference')}"]

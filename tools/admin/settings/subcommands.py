@@ -93,10 +93,11 @@ def config_unset(
 def _report_own_values(nodes: list[NodeSettings], names: set[str]) -> None:
     """The nodes' own values may differ, as CONFIG REWRITE on the standalone port writes only one file."""
     has_password = "requirepass" in names
+    secrets: dict[str, int] = {}
     for kind, unset in ((DIRECTIVE, names), (USER, {"default"} if has_password else set())):
         for name, by_node in differing(kind, nodes).items():
             if name in unset:
-                values = describe(kind, name, by_node, in_full=True)
+                values = describe(kind, name, by_node, secrets, in_full=True)
                 say(f"[WARNING] {title(kind, name)} now differs: {values}.")
     opened = [each.node for each in nodes if is_open(each.values.get(USER, {}).get("default"))]
     if has_password and opened:
@@ -133,12 +134,16 @@ def config_get(
     _report_unread(errors)
     if not found:
         raise AdminError(f"found no directive that matches {printable(' '.join(patterns))}")
+    secrets: dict[str, int] = {}
     for name, by_node in sorted(found.items()):
         if are_equal(DIRECTIVE, name, by_node.values()):
-            _print_entry(DIRECTIVE, name, shown(DIRECTIVE, name, min(by_node.values()), {}), shared)
+            _print_entry(DIRECTIVE, name, shown(DIRECTIVE, name, min(by_node.values()), secrets), shared)
         else:
             _print_entry(
-                DIRECTIVE, name, f"differs: {describe(DIRECTIVE, name, by_node, in_full=True)}", shared
+                DIRECTIVE,
+                name,
+                f"differs: {describe(DIRECTIVE, name, by_node, secrets, in_full=True)}",
+                shared,
             )
         if name in unstored:
             print_error(f"[WARNING] {name} {NOT_STORED}.")
@@ -209,11 +214,14 @@ def acl_list(where: EntryNode, *, access: Access) -> None:
     if not users:
         raise AdminError("no node has listed its users")
     drifted = differing(USER, nodes)
+    secrets: dict[str, int] = {}
     for name, rules in sorted(users.items()):
         if name in drifted:
-            _print_entry(USER, name, f"differs: {describe(USER, name, drifted[name], in_full=True)}", shared)
+            _print_entry(
+                USER, name, f"differs: {describe(USER, name, drifted[name], secrets, in_full=True)}", shared
+            )
         else:
-            _print_entry(USER, name, shown(USER, name, rules, {}), shared)
+            _print_entry(USER, name, shown(USER, name, rules, secrets), shared)
 
 
 @function.command("load")

@@ -104,7 +104,9 @@ def printable(text: str) -> str:
 
 
 def shown(kind: str, name: str, value: str | None, secrets: dict[str, int]) -> str:
-    """Formats a value. Passwords and their hashes are numbered, and `secrets` collects the numbers."""
+    """Formats a value. Passwords and their hashes are numbered, and `secrets` collects the numbers for
+    a whole output, so that different secrets never get the same label.
+    """
 
     def hidden(secret: str) -> str:
         return f"<secret {secrets.setdefault(secret, len(secrets) + 1)}>"
@@ -119,9 +121,10 @@ def shown(kind: str, name: str, value: str | None, secrets: dict[str, int]) -> s
     return printable(_HASH.sub(lambda match: hidden(match[0]), rules))
 
 
-def describe(kind: str, name: str, by_node: Mapping[str, str | None], *, in_full: bool = False) -> str:
+def describe(
+    kind: str, name: str, by_node: Mapping[str, str | None], secrets: dict[str, int], *, in_full: bool = False
+) -> str:
     """Lists each value with the nodes that have it, the rarest value first."""
-    secrets: dict[str, int] = {}
     groups: dict[str, list[str]] = {}
     for node, value in by_node.items():
         text = shown(kind, name, value, secrets)

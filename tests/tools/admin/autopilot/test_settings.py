@@ -46,6 +46,19 @@ def test_drift_is_named_everywhere_without_secrets(starling, manual):
     assert not re.search("hunter|[0-9a-f]{64}", text)
 
 
+def test_different_secrets_have_different_labels_throughout_an_output(starling, manual):
+    for name, password in (("a", "one"), ("b", "two"), ("c", "one")):
+        starling(manual, f"acl setuser {FIRST} {name} >{password}", code=0)
+    starling(manual, f"config set {FIRST} masterauth one masteruser two", code=0)
+
+    def labels(line):
+        return "".join(re.findall(r"<secret (\d)>", starling(manual, line).out))
+
+    assert (labels(f"acl list {FIRST}"), labels(f"config get {FIRST} master*")) == ("121", "12")
+    manual.hosts[0].call("ACL", "DELUSER", "a", "b")
+    assert labels(f"config diff {FIRST}") == "12"
+
+
 def test_nodes_that_miss_a_change_are_named(starling, manual):
     manual.hosts[1].call("CONFIG", "SET", "requirepass", "other")
     manual.hosts[2].crash()
