@@ -13,6 +13,7 @@ from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.acl_file import read_text, would_lose_password
 from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.config.file_check import FileCheck
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic import handshake
@@ -28,6 +29,7 @@ from starling.cluster.server.host import BusLink, Migration, SocketState, Startu
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import Migrator
 from starling.cluster.server.server import Server
+from starling.cluster.server.shared.files import FileReport
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.autopilot_state import Change
@@ -59,6 +61,7 @@ class Node(Protocol):
     transfers: Transfers
     shutdown_manager: Shutdown
     config_changes: ConfigChanges
+    file_check: FileCheck
     info: NodeInfo
     cluster: ClusterParts | None
 
@@ -227,6 +230,9 @@ class NodeEngineHost:
 
     def option_changed(self, name: str) -> None:
         self._node.config_changes.apply(name)
+
+    def compare_files(self, done: Callable[[FileReport], None]) -> None:
+        self._node.file_check.request(done)
 
     def read_users(self) -> str:
         return read_text(self._world.files, self._options.aclfile)

@@ -19,6 +19,8 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.cluster_parts import ClusterParts, load_cluster
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.config.file_check import FileCheck
+from starling.cluster.node.config.sources import Configuration
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
 from starling.cluster.node.lifecycle import last_replies
 from starling.cluster.node.lifecycle.health import HealthCheck
@@ -84,12 +86,15 @@ class ServerNode:
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process, self)
         self.replication = Replication(options, world.random)
         folder = AofFolder(world.files, self.log, options)
+        own_options = options.snapshot()
         stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
         self.core = stored.core if stored else None
         self.server = server = self._build_server()
         world.report_timings(server.statistics.loop, server.record_latency)
         acl_text = load_users(server.users, world.files, options)
         self.engine = Engine(server)
+        own = Configuration(own_options, acl_text)
+        self.file_check = FileCheck(world, server, own, process.sources, self.engine.when_idle)
         self.write_acks = WriteAcks(server)
         self.persistence = Persistence(world, self.log, server, self.engine, folder, self)
         self.transfers = Transfers(self)

@@ -9,6 +9,7 @@ from typing import NamedTuple, Protocol
 
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import Migrator
+from starling.cluster.server.shared.files import FileReport
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.autopilot_state import Change
 from starling.protocol.resp.types import Reply
@@ -216,6 +217,9 @@ class Host(Protocol):
 
     def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
         """Rewrites the config file, with defaults if `include_defaults`. Returns any error message."""
+
+    def compare_files(self, done: Callable[[FileReport], None]) -> None:
+        """Compares the files on disk with what is in force, and calls `done` at once or soon."""
 
     def read_users(self) -> str:
         """Returns the contents of the ACL file. Raises OSError."""

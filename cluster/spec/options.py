@@ -12,6 +12,7 @@ Each directive is an attribute, with underscores for dashes. directives.py decla
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from copy import copy
 from typing import Any
 
 from starling.cluster.spec.directives import Directives
@@ -101,6 +102,16 @@ class ServerOptions(Directives):
     def _default(self, option: Option[Any]) -> Any:
         derive = _DERIVED_DEFAULTS.get(option.name)
         return option.default if derive is None else derive(self)
+
+    def is_derived(self, name: str) -> bool:
+        """Whether a directive has a default that follows from other directives."""
+        return name in _DERIVED_DEFAULTS and name not in self.given
+
+    def snapshot(self) -> ServerOptions:
+        """Returns a copy that later changes do not affect."""
+        found = copy(self)
+        found.given = {*self.given}
+        return found
 
     def _derive_defaults(self) -> None:
         for name in _DERIVED_DEFAULTS.keys() - self.given:

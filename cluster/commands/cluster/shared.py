@@ -10,13 +10,14 @@ from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.scripting.library_changes import plan_delete, plan_load
 from starling.cluster.commands.server.acl import plan_deluser, plan_setuser
 from starling.cluster.commands.server.config import plan_set, plan_unset
-from starling.cluster.commands.sharing import NESTED, share
+from starling.cluster.commands.sharing import NESTED, await_agreement, share
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.data.shared_io import NOT_SHARED
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
-from starling.cluster.server.shared.entries import KIND_NAMES, shared_entries
+from starling.cluster.server.shared.entries import DEFAULT_USER, KIND_NAMES, REQUIREPASS, shared_entries
+from starling.cluster.server.shared.files import FileReport
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import Reply
@@ -34,7 +35,7 @@ _READERS: Final = {Kind.DIRECTIVE: "config|get", Kind.USER: "acl|list", Kind.LIB
 
 @command(
     "CLUSTER SHARED",
-    "subcommand={STATUS | list={LIST kind=[DIRECTIVE | USER | LIBRARY]} | "
+    "subcommand={STATUS | FILES | list={LIST kind=[DIRECTIVE | USER | LIBRARY]} | "
     "change={command={CONFIG | ACL | FUNCTION} action arg+}}",
     arity=-3,
     group="cluster",
@@ -45,6 +46,8 @@ _READERS: Final = {Kind.DIRECTIVE: "config|get", Kind.USER: "acl|list", Kind.LIB
 )
 def cluster_shared(ctx: Context, *args: bytes) -> Reply:
     """Shows or changes the users, directives and function libraries of a whole self-managing cluster."""
+    if len(args) == 1 and args[0].upper() == b"FILES":
+        return _files(ctx)
     core = core_of(ctx)
     match [arg.upper() for arg in args[:3]]:
         case [b"STATUS"]:
@@ -93,6 +96,46 @@ def _status(ctx: Context, core: Core) -> Reply:
             for (kind, name), state, detail in (sharing.differences() if sharing is not None else ())
         ],
     }
+
+
+def _files(ctx: Context) -> Reply:
+    """This needs no cluster mode, since `starling config diff` also takes a plain server."""
+    _require(ctx, "config|get")
+    server, user = ctx.server, ctx.session.restricted_user
+    if server.runner.is_nested():
+        raise CommandError("ERR CLUSTER SHARED FILES waits for the disk, which a transaction cannot do")
+    argv = [b"acl", b"list"]
+    spec = server.runner.lookup(argv)
+    shows_users = spec is not None and spec.name == "acl|list" and (user is None or user.allows(spec, argv))
+
+    def reply(report: FileReport) -> Reply:
+        shared = {*shared_entries(server.core.shared.in_force)} if server.core else set()
+        shared |= {REQUIREPASS} if DEFAULT_USER in shared else set()
+        sharing = server.sharing
+        return {
+            b"error": report.error.encode(errors="surrogateescape"),
+            b"config-file": report.config_file.encode(errors="surrogateescape"),
+            b"acl-file": report.acl_file.encode(errors="surrogateescape"),
+            b"has-includes": int(report.has_includes),
+            b"lists-users": int(report.lists_users),
+            b"differences": [
+                {
+                    b"kind": KIND_NAMES[key[0]].encode(),
+                    b"name": key[1],
+                    b"configured": configured,
+                    b"in-force": in_force,
+                    b"source": source.encode(),
+                    b"edited": int(
+                        is_edited or bool(configured is None and sharing and sharing.has_stated(key))
+                    ),
+                    b"shared": int(key in shared),
+                }
+                for key, configured, in_force, source, is_edited in report.differences
+                if shows_users or key[0] != Kind.USER
+            ],
+        }
+
+    return await_agreement(ctx, lambda done: server.host.compare_files(lambda report: done(reply(report))))
 
 
 def _list(ctx: Context, core: Core, kinds: list[Kind]) -> Reply:

@@ -29,12 +29,9 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> str:
             "define either an ACL file or declare users directly in your redis.conf, but not both."
         )
     path = options.aclfile
-    users.require_password(options.requirepass, is_external=options.is_external("requirepass"))
     try:
-        users.load(options.user)
         text = read_text(files, path) if path else ""
-        if path:
-            users.replace(text, path)
+        define_users(users, options, text)
     except OSError as error:
         raise StartError(
             "Aborting Redis startup because of ACL errors: Error loading ACLs, opening file "
@@ -43,6 +40,14 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> str:
     except UserError as error:
         raise StartError(f"Aborting Redis startup because of ACL errors: {error}") from error
     return text
+
+
+def define_users(users: Users, options: ServerOptions, acl_text: str) -> None:
+    """Applies `requirepass`, the `user` directives and the text of the ACL file. Raises UserError."""
+    users.require_password(options.requirepass, is_external=options.is_external("requirepass"))
+    users.load(options.user)
+    if options.aclfile:
+        users.replace(acl_text, options.aclfile)
 
 
 def would_lose_password(users: Users, files: Files, options: ServerOptions) -> bool:

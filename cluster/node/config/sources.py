@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping
-from copy import copy
 from pathlib import Path
 from typing import NamedTuple
 
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.config.file import CommandLine, ConfigError
+from starling.cluster.node.config.file import CommandLine, ConfigError, UnreadableConfigError
 from starling.cluster.node.config.secret_sources import load_secrets
 from starling.cluster.node.config.text_files import matching_paths, read_text_file
 from starling.cluster.spec.options import SECRET_FILES, OptionError, ServerOptions
@@ -26,7 +26,7 @@ def _paths(pattern: Path) -> list[Path]:
 def _read_files(pattern: Path) -> str:
     paths = _paths(pattern)
     if not all(map(Path.is_file, paths)):  # A pipe would block, or look empty.
-        raise OSError(0, f"{pattern} is not a regular file")
+        raise OSError(0, "it is missing, or not a regular file")
     return "\n".join(map(read_text_file, paths))
 
 
@@ -41,8 +41,7 @@ class ConfigSources:
         environment: Mapping[str, str],
         read: Callable[[Path], str] = _read_files,
     ) -> None:
-        self.started = copy(started)
-        self.started.given = set(started.given)
+        self.started = started.snapshot()
         self._line = line
         self._folder = Path(folder)
         self._environment = environment
@@ -51,19 +50,32 @@ class ConfigSources:
         self._last: Configuration | None = None
         self._texts: dict[Path, str] = {}
 
+    @property
+    def can_be_read_again(self) -> bool:
+        """False for standard input, and for the pipe of a shell's `<(...)`."""
+        is_pipe = self._line.path.startswith(("/dev/fd/", "/dev/stdin", "/dev/null", "/proc/self/"))
+        return not (self._line.reads_stdin or is_pipe)
+
     def is_in_files(self, name: str) -> bool:
         """Whether a directive comes from the files, and not from a flag or the environment."""
         is_variable = self.started.is_external(name) and not self.started.value(SECRET_FILES[name])
         return not (is_variable or name in self._flags)
 
     def read(self) -> Configuration:
-        """Returns the same object while no file has changed. Raises OSError, also for an invalid file."""
+        """Returns the same object while no file has changed. Raises OSError, also for an invalid file, with a
+        text that holds no secret.
+        """
         if self._line.reads_stdin:
             raise OSError(0, "standard input cannot be read again")
         last, self._last = self._last, None
-        is_same = last is not None and all(self._read(path) == text for path, text in self._texts.items())
-        self._last = last if last is not None and is_same else self._parse()
+        self._last = last if last is not None and self._is_unchanged() else self._parse()
         return self._last
+
+    def _is_unchanged(self) -> bool:
+        try:
+            return all(self._read(path) == text for path, text in self._texts.items())
+        except OSError:
+            return False
 
     def _parse(self) -> Configuration:
         options, folders, self._texts = ServerOptions(), [str(self._folder)], {}
@@ -72,15 +84,25 @@ class ConfigSources:
             if not name:
                 return ""
             path = Path(*folders, name)
-            self._texts[path] = self._read(path)
+            try:
+                self._texts[path] = self._read(path)
+            except OSError as error:
+                raise UnreadableConfigError(f"{path}: {error.strerror}") from error
             return self._texts[path]
 
         try:
             config_file.load(options, read(self._line.path), read, folders.append, arguments=self._line.lines)
             load_secrets(options, self._environment, read)
-        except (ConfigError, OptionError):
-            raise OSError(0, "the configuration is invalid") from None
-        return Configuration(options, read(options.aclfile))
+            acl_text = read(options.aclfile)
+        except ConfigError as error:
+            raise OSError(0, f"{error.where} of {self._line.path or 'the flags'} is invalid") from None
+        except OptionError:
+            raise OSError(0, "a password file is empty or invalid") from None
+        except UnreadableConfigError as error:
+            raise OSError(0, str(error)) from None
+        if self._folder.is_absolute():
+            options.dir = os.path.realpath(Path(*folders))  # As CONFIG GET shows it.
+        return Configuration(options, acl_text)
 
     def are_older_than(self, path: str) -> bool:
         """Whether all files were last written before this one, as far as that can be found out."""

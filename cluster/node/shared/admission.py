@@ -177,7 +177,7 @@ class ClientAdmission:
 
     def _is_repair(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> bool:
         if spec.name == "cluster|shared":
-            return argv[2].upper() in (b"STATUS", b"LIST")
+            return argv[2].upper() in (b"STATUS", b"LIST", b"FILES")
         if session.origin.is_standalone:
             return False
         if spec.name == "psync":

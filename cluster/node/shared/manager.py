@@ -354,6 +354,9 @@ class SharedManager:
                 detail = as_text(precedence.own[key]) if is_public(key) else ""
                 yield Difference(key, "edited" if conflicts[key] else "overridden", detail)
 
+    def has_stated(self, key: Key) -> bool:
+        return key in self._precedence.file.written
+
     def sync_libraries(self) -> None:
         if self._data_set.is_loaded:
             self._libraries.sync()

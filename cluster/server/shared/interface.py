@@ -38,6 +38,9 @@ class Sharing(Protocol):
 
     def differences(self) -> Iterator[Difference]: ...
 
+    def has_stated(self, key: Key) -> bool:
+        """Whether this node remembers a line for the entry, also from before a restart."""
+
     def sync_libraries(self) -> None:
         """Loads and deletes libraries to match the shared ones, if this node may write now."""
 

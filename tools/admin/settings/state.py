@@ -16,6 +16,7 @@ _REQUESTS = {
     USER: ("ACL", "LIST"),
     LIBRARY: ("FUNCTION", "LIST", "WITHCODE"),
 }
+_FILES = ("CLUSTER", "SHARED", "FILES")
 
 Entries: TypeAlias = dict[tuple[str, str], str | None]
 """Maps a kind and a name to a directive's value, a user's rules or a library's code. None is a deletion."""
@@ -39,6 +40,29 @@ class SharedStatus(NamedTuple):
     deviations: tuple[Deviation, ...] = ()
 
 
+class FileEntry(NamedTuple):
+    """A value of a node's configuration that is not in force. See docs/reference/shared-state.md."""
+
+    kind: str
+    name: str
+    configured: str | None
+    in_force: str | None
+    source: str
+    edited: int
+    shared: int
+
+
+class FileStatus(NamedTuple):
+    """The reply to CLUSTER SHARED FILES."""
+
+    error: str
+    config_file: str
+    acl_file: str
+    has_includes: int
+    lists_users: int
+    differences: tuple[FileEntry, ...]
+
+
 @dataclass
 class NodeSettings:
     """What is in force on a node, by kind and name. A kind that could not be read is in `errors` instead."""
@@ -47,6 +71,8 @@ class NodeSettings:
     values: dict[str, dict[str, str]] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
     shared: SharedStatus = field(default_factory=SharedStatus)
+    files: FileStatus | None = None
+    """None for Redis, for releases up to 1.1, and without the permissions."""
 
     @property
     def release(self) -> frozenset[str]:
@@ -63,7 +89,8 @@ def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettin
             found.shared = read_shared_status(client)
         if not found.shared.is_current:  # It would hold our requests for seconds.
             raise AdminError(f"{found.node} is waiting for the cluster's shared state")
-        replies = client.pipeline([_REQUESTS[kind] for kind in kinds])
+        *replies, files = client.pipeline([*(_REQUESTS[kind] for kind in kinds), _FILES])
+        found.files = None if isinstance(files, AdminError) else _parse_files(files)
     except AdminError as error:
         replies = [error] * len(kinds)
     for kind, reply in zip(kinds, replies, strict=True):
@@ -72,6 +99,16 @@ def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettin
         else:
             found.values[kind] = parse_values(kind, reply)
     return found
+
+
+def _parse_files(reply: list[Any]) -> FileStatus:
+    def values(pairs: list[Any], names: tuple[str, ...]) -> list[Any]:
+        found = _fields(pairs)
+        return [found[name.replace("_", "-")] for name in names]
+
+    status = values(reply, FileStatus._fields)
+    status[-1] = tuple(FileEntry(*values(each, FileEntry._fields)) for each in status[-1])
+    return FileStatus(*status)
 
 
 def parse_values(kind: str, reply: list[Any]) -> dict[str, str]:

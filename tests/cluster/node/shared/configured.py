@@ -33,6 +33,8 @@ class Operator:
         """Returns the options and the process information with which a node starts."""
 
         def read(path):
+            if str(path) not in host.disk.contents:
+                raise FileNotFoundError(2, "No such file or directory")
             return bytes(host.disk.contents[str(path)]).decode()
 
         if CONF not in self.template:
