@@ -1,55 +1,12 @@
-"""Finds drift: directives, users and function libraries that differ between the nodes of a cluster."""
+"""Warns of drift between nodes that are about to form or join a cluster."""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable
 
-from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.client import Address, Client
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.settings.state import (
-    DIRECTIVE,
-    KINDS,
-    NOT_STORED,
-    USER,
-    Deviation,
-    NodeSettings,
-    read_settings,
-)
-from starling.tools.admin.settings.values import are_equal, describe, printable, some_nodes, title
-
-_ACKS = "a failover changes which writes are accepted"
-_WHEN_DOWN = "the nodes behave differently while a shard is down"
-_COORDINATOR = "the autopilot's policy depends on which node is the coordinator"
-_CONSEQUENCES = {
-    "cluster-node-timeout": "a primary that is cut off may accept writes after it was failed over",
-    "cluster-write-acks": "a failover may lose acknowledged writes",
-    "cluster-write-acks-timeout-ms": _ACKS,
-    "min-replicas-to-write": _ACKS,
-    "min-replicas-max-lag": _ACKS,
-    "cluster-require-full-coverage": _WHEN_DOWN,
-    "cluster-allow-reads-when-down": _WHEN_DOWN,
-    "cluster-allow-pubsubshard-when-down": _WHEN_DOWN,
-    "cluster-preferred-endpoint-type": "clients are redirected to different kinds of address",
-    "cluster-databases": "keys in the additional databases cannot be replicated or migrated",
-    "databases": "a replica that lacks a database in use cannot stay in sync",
-    "proto-max-bulk-len": "large values cannot be migrated to every node",
-    "tls-cluster": "the nodes cannot connect to each other",
-    "tls-replication": "replicas may be unable to connect to their primary",
-    "cluster-balance": _COORDINATOR,
-    "cluster-replace-after-ms": _COORDINATOR,
-}
-_IF_UNKNOWN = {"cluster-write-acks": "0", "cluster-databases": "1"}
-"""The value that a server without the directive, such as Redis, behaves as if it had."""
-_DEVIATIONS = {
-    "local": "was changed locally, which overrides the shared value until a restart,",
-    "edited": "was edited in a file or flag, which overrides the shared value,",
-    "failed": "is shared, but could not be applied",
-    "unstored": f"{NOT_STORED}. It is in force",
-}
-OVERRIDDEN = {"overridden": "is shared, which overrides a file or flag"}
-_LINES_MAX = 20
+from starling.tools.admin.health.settings import drift, shortened
+from starling.tools.admin.settings.state import read_settings
 
 
 def differences(clients: Iterable[Client], owners: Container[Address] = ()) -> list[str]:
@@ -58,65 +15,4 @@ def differences(clients: Iterable[Client], owners: Container[Address] = ()) -> l
     Libraries are compared only between the `owners` of slots: replicas may lag, and spares need none.
     """
     nodes = [read_settings(each, with_libraries=each.address in owners) for each in clients]
-    return [f"[WARNING] {text}." for text in drift(nodes)]
-
-
-def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> list[str]:
-    """Describes what differs between the nodes, and between a node and the shared state."""
-    found = []
-    secrets: dict[str, int] = {}
-    waiting = [each.node for each in nodes if not each.shared.is_current]
-    if waiting and any(each.shared.version for each in nodes):
-        found.append(f"the shared state may be outdated on {some_nodes(waiting, in_full=in_full)}")
-    for kind in KINDS:
-        for name, by_node in differing(kind, nodes).items():
-            effect = f", so {_CONSEQUENCES[name]}" if kind == DIRECTIVE and name in _CONSEQUENCES else ""
-            values = describe(kind, name, by_node, secrets, in_full=in_full)
-            found.append(f"{title(kind, name)} differs{effect}: {values}")
-    found += deviations(nodes, _DEVIATIONS, in_full=in_full)
-    if not in_full and (more := found[_LINES_MAX:]):
-        found[_LINES_MAX:] = [f"`starling config diff` shows {counted(len(more), 'more difference')}"]
-    return found
-
-
-def deviations(nodes: Iterable[NodeSettings], texts: dict[str, str], *, in_full: bool) -> Iterator[str]:
-    """Describes the nodes' own values of shared entries, in the states that `texts` has."""
-    groups: dict[Deviation, list[str]] = defaultdict(list)
-    for node in nodes:
-        for each in node.shared.deviations:
-            groups[each].append(node.node)
-    for (kind, name, state, detail), where in sorted(groups.items()):
-        if state in texts:
-            text = f"{title(kind, name)} {texts[state]} on {some_nodes(where, in_full=in_full)}"
-            yield text + (f" ({printable(detail)})" if detail else "")
-
-
-def differing(kind: str, nodes: Sequence[NodeSettings]) -> dict[str, dict[str, str | None]]:
-    """Returns each node's value for the names of one kind that differ."""
-    held = {each.node: _compared(kind, each.values[kind]) for each in nodes if kind in each.values}
-    releases = defaultdict(list)
-    for each in nodes:
-        releases[each.release].append(each.node)
-    found = {}
-    for name in sorted(set().union(*held.values()), key=lambda name: (name not in _CONSEQUENCES, name)):
-        # A server that lacks a directive has no opinion on it.
-        by_node = {node: own.get(name) for node, own in held.items() if name in own or kind != DIRECTIVE}
-        groups = ([by_node[node] for node in group if node in by_node] for group in releases.values())
-        is_equal = all(are_equal(kind, name, group) for group in groups)
-        if not (is_equal and are_equal(kind, name, by_node.values(), across_releases=True)):
-            found[name] = by_node
-    # ACL SETUSER leaves an outdated requirepass behind, which has no effect.
-    has_users = kind == DIRECTIVE and all(USER in each.values for each in nodes if each.node in held)
-    if has_users and "requirepass" in found and "default" not in differing(USER, nodes):
-        del found["requirepass"]
-    return found
-
-
-def _compared(kind: str, values: dict[str, str]) -> dict[str, str]:
-    """Leaves out the directives that are specific to a node."""
-    if kind != DIRECTIVE:
-        return values
-    names = {name for name, option in DIRECTIVES.items() if option.shared} | _CONSEQUENCES.keys()
-    if values.get("cluster-unsharded") != "yes":
-        names.remove("databases")  # It has no effect in a sharded cluster.
-    return _IF_UNKNOWN | {name: value for name, value in values.items() if name in names}
+    return [f"[WARNING] {each.sentence}" for each in shortened(drift(nodes), "HOST:PORT")]

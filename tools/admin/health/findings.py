@@ -23,11 +23,15 @@ class Severity(IntEnum):
 
 @dataclass(frozen=True)
 class Remedy:
-    """What an operator can do, the command that does it if there is one, and the data that it gives up."""
+    """What an operator can do, the command that does it if there is one, and the data that it gives up.
+
+    A remedy that `follows` is the next step of the one before it, and any other is an alternative.
+    """
 
     action: str
     command: str = ""
     may_lose: str = ""
+    follows: bool = False
 
 
 class _Node(Protocol):

@@ -97,5 +97,5 @@ def _sick(report: ClusterReport, member: MemberStatus) -> Finding:
     if ENDED_BY in fields:
         remedies = script_remedies(member, fields[ENDED_BY], synced)
     else:
-        remedies = disk_remedies(member, fields.get("cluster_node_health", ""), synced)
+        remedies = disk_remedies(member, report.of(member), synced)
     return (SICK_PRIMARY if member.slots else SICK_NODE).found([member], text, *remedies)

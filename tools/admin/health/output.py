@@ -35,7 +35,8 @@ def tagged_lines(finding: Finding) -> list[str]:
 def _details(finding: Finding) -> Iterator[tuple[str, str]]:
     yield "  Code", finding.kind.code
     for index, remedy in enumerate(finding.remedies):
-        yield "  Or" if index else "  Do", remedy.action + (":" if remedy.command else ".")
+        label = "  Then" if remedy.follows else "  Or" if index else "  Do"
+        yield label, remedy.action + (":" if remedy.command else ".")
         yield "", remedy.command and f"  {remedy.command}"
         yield "", remedy.may_lose and f"This loses {remedy.may_lose}."
 

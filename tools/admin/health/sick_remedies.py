@@ -2,20 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import show
 from starling.tools.admin.health.findings import Remedy
+from starling.tools.admin.health.reports import NodeReport
 
-_FIRST_AID = {
-    "save-failed": ("stop-writes-on-bgsave-error no", "the writes since the last save"),
-    "aof-failed": ("appendonly no", "the writes since the last save"),
-    "disk-stalled": ("appendfsync no", "the writes that have not reached the disk"),
-}
+_STOP_WRITES = "stop-writes-on-bgsave-error"
+FIRST_AID = {"appendonly": "yes", _STOP_WRITES: "yes", "appendfsync": "everysec"}
+"""The directives that first aid sets to `no`, with the values to assume if they cannot be read."""
+_NO_DISK_FAULTS = ("allocate memory", "by signal")
 
 
-def disk_remedies(primary: MemberStatus, health: str, synced: Sequence[MemberStatus]) -> Iterator[Remedy]:
+def is_protecting(name: str, values: Mapping[str, str | None]) -> bool:
+    """Whether a directive of FIRST_AID is on and has an effect. What is unknown counts as on."""
+    has_effect = values.get("save") != "" if name == _STOP_WRITES else values.get("appendonly") != "no"
+    return has_effect and values.get(name) != "no"
+
+
+def way_back(entry: str, values: Mapping[str, str]) -> Iterator[Remedy]:
+    """Ends first aid. A node whose last save has failed would refuse writes again, so a save comes first."""
+    command = f"starling config set {entry} {' '.join(f'{name} {value}' for name, value in values.items())}"
+    if _STOP_WRITES in values:
+        yield Remedy("Once the disks work, save on all nodes", f"starling call {entry} BGSAVE SCHEDULE")
+        yield Remedy("When rdb_last_bgsave_status is ok on all, restore the settings", command, follows=True)
+    else:
+        yield Remedy("Once the disks work, restore the settings", command)
+
+
+def disk_remedies(
+    primary: MemberStatus, node: NodeReport, synced: Sequence[MemberStatus]
+) -> Iterator[Remedy]:
+    health = node.fields.get("cluster_node_health", "")
     if healthy := [each for each in synced if not each.sickness]:
         action = "Hand over to a healthy replica, unless cluster-sick-failover does so first"
         yield Remedy(action, f"starling failover {show(healthy[0].address)}")
@@ -23,10 +43,26 @@ def disk_remedies(primary: MemberStatus, health: str, synced: Sequence[MemberSta
         yield Remedy("Repair its disk or free some space, and save again", _on(primary, "BGSAVE"))
     else:
         yield Remedy("Repair its disk or free some space; the node then recovers by itself")
-    if health in _FIRST_AID:
-        setting, loss = _FIRST_AID[health]
-        command = f"starling config set {show(primary.address)} {setting}"
+    yield from _first_aid(primary, node, health)
+
+
+def _first_aid(primary: MemberStatus, node: NodeReport, health: str) -> Iterator[Remedy]:
+    """Covers snapshots and the AOF at once. They share a disk, so the one that still works fails next."""
+    values = {name: node.directive(name) for name in (*FIRST_AID, "save")}
+    if node.fields.get("aof_enabled") == "0":
+        values["appendonly"] = "no"
+    names = ["appendonly", _STOP_WRITES]
+    loss = "all writes from now on" if values["save"] == "" else "the writes since the last save"
+    if health == "disk-stalled":
+        names, loss = ["appendfsync"], "the writes that have not reached the disk"
+    elif health == "save-failed" and any(each in primary.sickness for each in _NO_DISK_FAULTS):
+        names = [_STOP_WRITES]
+    before = {name: values[name] or FIRST_AID[name] for name in names if is_protecting(name, values)}
+    if before:
+        entry = show(primary.address)
+        command = f"starling config set {entry} {' '.join(f'{name} no' for name in before)}"
         yield Remedy("Accept writes without the disk", command, f"{loss}, if a whole shard restarts")
+        yield from (replace(each, follows=True) for each in way_back(entry, before))
 
 
 def script_remedies(primary: MemberStatus, ended_by: str, synced: Sequence[MemberStatus]) -> Iterator[Remedy]:

@@ -62,6 +62,10 @@ class FileStatus(NamedTuple):
     lists_users: int
     differences: tuple[FileEntry, ...]
 
+    def covers(self, kind: str) -> bool:
+        """Whether the node has read a file that could define entries of this kind."""
+        return not self.error and bool(self.config_file or (kind == USER and self.acl_file))
+
 
 @dataclass
 class NodeSettings:

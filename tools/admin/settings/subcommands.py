@@ -12,10 +12,14 @@ from typing import Annotated
 import typer
 
 from starling.tools.admin.access import checked_password, read_secret, with_access
-from starling.tools.admin.checks.settings import OVERRIDDEN, deviations, differing, drift
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address, show
 from starling.tools.admin.common.units import counted
+from starling.tools.admin.health.files import file_findings
+from starling.tools.admin.health.findings import Severity, worst
+from starling.tools.admin.health.output import tagged_lines
+from starling.tools.admin.health.settings import drift, overridden
 from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.differing import differing
 from starling.tools.admin.settings.rotation import Rotation
 from starling.tools.admin.settings.state import (
     DIRECTIVE,
@@ -28,7 +32,15 @@ from starling.tools.admin.settings.state import (
     read_shared,
     read_unstored,
 )
-from starling.tools.admin.settings.values import are_equal, describe, is_open, printable, shown, title
+from starling.tools.admin.settings.values import (
+    are_equal,
+    describe,
+    is_open,
+    printable,
+    shown,
+    some_nodes,
+    title,
+)
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.admin.verbatim import VerbatimCommand
 from starling.tools.output import print_error, say
@@ -151,22 +163,38 @@ def config_get(
 
 @config.command("diff")
 @with_access
-def config_diff(where: EntryNode, *, access: Access) -> None:
-    """Show the directives, users and function libraries that differ between nodes.
+def config_diff(
+    where: EntryNode,
+    files: Annotated[
+        bool, typer.Option("--files", help="Also exit with code 1 unless all nodes match their files.")
+    ] = False,
+    *,
+    access: Access,
+) -> None:
+    """Show the directives, users and function libraries that differ between nodes, or from their files.
 
-    Exits with code 1 if any does, or if a node cannot be read.
+    Exits with code 1 if any differs between nodes, or if a node cannot be read.
     """
     with _session(where, access) as changes:
         nodes = changes.servers.read()
         errors = [*changes.servers.lost, *(error for each in nodes for error in each.errors.values())]
     _report_unread(errors)
-    for text in (found := drift(nodes, in_full=True)):
-        say(f"[WARNING] {text}.")
-    for text in deviations(nodes, OVERRIDDEN, in_full=True):
+    between, from_files = [*drift(nodes, in_full=True)], [*file_findings(nodes, in_full=True)]
+    for finding in sorted(between + from_files, key=lambda each: -each.severity):
+        for line in tagged_lines(finding):
+            say(line)
+    for text in overridden(nodes):
         say(f"[INFO] {text}.")
-    if found or errors:
+    if unknown := [each.node for each in nodes if each.files is None and not each.errors]:
+        say(
+            f"[INFO] The files of {some_nodes(unknown)} were not compared. That needs a Starling newer than "
+            "1.1, and the permission cluster|shared."
+        )
+    if between or errors or (files and (from_files or unknown)):
         raise typer.Exit(1)
-    say(f"[OK] The settings, users and function libraries are the same on {counted(len(nodes), 'node')}.")
+    same = f"The settings, users and function libraries are the same on {counted(len(nodes), 'node')}"
+    is_clean = worst(from_files) is Severity.INFO
+    say(f"[OK] {same}." if is_clean else f"{same}, but do not match their configuration.")
 
 
 @acl.command("setuser", cls=VerbatimCommand)

@@ -1,0 +1,242 @@
+"""Stages each finding about settings and files, runs the commands of its remedies, and sees it go."""
+
+import json
+import re
+from hashlib import sha256
+
+import pytest
+
+from starling.tools.admin.health.file_remedies import quoted
+from tests.cluster.node.shared.cluster import Sharing
+from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.support.process import output_of
+
+pytestmark = pytest.mark.slow
+ENTRY = "10.0.0.1:7000"
+APP = "user app on >A ~app:* +get"
+HASH = sha256(b"A").hexdigest()
+
+
+class Console:
+    def __init__(self, starling, cluster):
+        self._starling, self.cluster = starling, cluster
+        self._login = " --user admin --password any" * isinstance(cluster, Configured)
+
+    def run(self, line, code=0):
+        """`{}` stands for a node's address."""
+        line = re.sub(r" [\d.]+:7000", self._login + r"\g<0>", line.replace("{}", ENTRY), count=1)
+        output = self._starling(self.cluster, line, code=code).out
+        assert not re.search("[0-9a-f]{64}", output)
+        return output
+
+    def findings(self):
+        return {each["code"]: each for each in json.loads(self.run("status {} --json"))["findings"]}
+
+    def follow(self, remedy):
+        line = remedy["command"].replace("${SECRET:?}", "B").replace("${RULE1:?}", ">B")
+        for command in line.split(" && "):
+            if match := re.fullmatch(r"redis-cli -h (\S+) -p 7000 (.*)", command):
+                self.cluster.do(match[2], next(each for each in self.cluster.hosts if each.host == match[1]))
+            else:
+                self.run(command.removeprefix("starling "))
+        self.cluster.run(1500)
+
+    def cure(self, code, *, keeps=False):
+        remedies = self.findings()[code]["remedies"]
+        self.follow(next(each for each in remedies if each["action"].startswith("To keep") == keeps))
+        assert self.findings() == {}
+
+
+@pytest.fixture
+def console(starling):
+    return lambda *lines, **settings: Console(starling, Configured(*lines, **settings))
+
+
+def test_other_spellings_and_overridden_lines_are_no_difference(console):
+    lines = ("maxmemory 1073741824", "replica-priority 5", "save 60 5 900 1", "notify-keyspace-events KEA")
+    tool = console(*lines, "user app on >A >B ~a ~b +get +set", flags=("--timeout", "70"))
+    for start, rest in (
+        ("maxmemory ", "1GB"),
+        ("replica-priority ", None),
+        ("SLAVE-PRIORITY ", '"5"\r'),
+        ("save ", "900 1\nsave 60 5"),
+        ("notify-keyspace-events ", "AKE"),
+        ("timeout ", "80"),
+        ("user app ", f"+SET ~b >B +get ~a #{HASH} on"),
+    ):
+        tool.cluster.edit(start, rest)
+    assert tool.run("config diff {} --files").startswith("[OK]")
+    tool.run("call {} CONFIG REWRITE")
+    assert tool.findings() == {}
+
+
+@pytest.mark.ci_cases(8)
+@pytest.mark.parametrize("keeps", [False, True])
+@pytest.mark.parametrize(
+    ("command", "edit", "code", "name", "configured"),
+    [
+        ("", ("timeout ", "80"), "files-differ", "timeout", "80"),
+        ("", ("timeout ", None), "files-differ", "timeout", "0"),
+        ("", ("save ", "900 1 60 5"), "files-differ", "save", "900 1 60 5"),
+        ("call {} CONFIG SET replica-priority 5", (), "files-differ", "replica-priority", "100"),
+        ("config set {} timeout 80", (), "files-differ", "timeout", "70"),
+        ("config set {} timeout 70", ("timeout ", None), "files-differ", "timeout", "0"),
+        ("config set {} hz 20", (), "set-by-command", "hz", "10"),
+    ],
+)
+def test_a_directive_can_be_settled_either_way(console, command, edit, code, name, configured, keeps):
+    tool = console("timeout 70")
+    if command:
+        tool.run(command)
+    if edit:
+        tool.cluster.edit(*edit)
+    before = tool.cluster.values(name)
+    assert ("[OK]" in tool.run("config diff {}")) == (code == "set-by-command")
+    assert code in tool.run("config diff {} --files", code=1)
+    tool.cure(code, keeps=keeps)
+    assert tool.cluster.values(name) == (before if keeps else [configured] * 3)
+
+
+@pytest.mark.ci_cases(6)
+@pytest.mark.parametrize("keeps", [False, True])
+@pytest.mark.parametrize("is_shared", [False, True])
+@pytest.mark.parametrize("file", [ACL, CONF])
+@pytest.mark.parametrize(("rules", "valid"), [("on >B", "B"), ("on >A &c (~x +set)", "A"), (None, "")])
+def test_a_user_can_be_settled_either_way(console, rules, valid, file, is_shared, keeps):
+    tool = console(acl=[APP]) if file == ACL else console(APP)
+    if is_shared:
+        tool.run("acl setuser {} app on")
+    tool.cluster.edit("user app ", rules, file)
+    tool.cure("files-differ" if rules else "user-not-in-files", keeps=keeps)
+    assert tool.cluster.valid("app") == ["A" if keeps else valid] * 3
+
+
+def test_a_rotated_user_that_was_removed_from_all_files_is_reported_after_restarts(console):
+    tool = console(acl=[APP])
+    tool.run("acl setuser {} app resetpass >B")
+    tool.cluster.edit("user app ", None, ACL)
+    tool.cluster.roll()
+    assert tool.cluster.valid("app") == ["B"] * 3
+    for output in map(tool.run, ("check {}", "config diff {}", "status {} --check")):
+        assert "its line was removed" in output
+        assert f"starling acl deluser {ENTRY} app" in output
+    tool.cure("user-not-in-files")
+    assert tool.cluster.valid("app") == [""] * 3
+
+
+@pytest.mark.parametrize("command", ["", "call {} ACL SETUSER default >C", "config set {} requirepass C"])
+def test_a_password_file_is_compared_with_the_valid_passwords(console, command):
+    tool = console("requirepass-file secret", files={"secret": "B\n" if command else "A\n"})
+    assert tool.findings() == {}
+    if command:
+        tool.run(command)
+    tool.cluster.edit("", "B", "secret")
+    tool.cure("files-differ")
+    assert tool.cluster.valid() == ["B"] * 3
+
+
+def test_one_nodes_files_are_named_and_only_that_node_is_changed(console):
+    tool = console("include more.conf", files={"more.conf": ""})
+    odd = tool.cluster.hosts[1]
+    tool.cluster.edit("replica-priority ", "high", "more.conf", [odd])
+    assert tool.findings()["files-unreadable"]["nodes"] == [odd.node.core.me.node_id]
+    tool.cluster.edit("replica-priority ", "5", "more.conf", [odd])
+    assert "REWRITE" not in tool.run("config diff {}")
+    tool.cure("files-differ")
+    assert tool.cluster.values("replica-priority") == ["100", "5", "100"]
+    tool.cluster.edit("tcp-backlog ", "99", "more.conf")
+    assert tool.findings()["files-differ"]["remedies"][0]["action"].startswith("Restart")
+    tool.cluster.roll()
+    assert tool.findings() == {}
+
+
+def test_the_shape_lines_are_compared_with_the_shape_of_the_cluster(console):
+    tool = console("cluster-replicas 2", count=4)
+    tool.run("scale {} --replicas 3 --wait")
+    assert [*tool.findings()] == ["set-by-command"]
+    tool.cluster.edit("cluster-replicas ", "3")  # The Helm chart does both, and restarts no node.
+    assert tool.findings() == {}
+    tool.cluster.edit("cluster-replicas ", "2")
+    tool.cure("set-by-command")
+
+
+def test_nodes_without_files_are_quiet(starling):
+    tool = Console(starling, Sharing(timeout="70"))
+    for line in ("config set {} timeout 80", "call {} CONFIG SET hz 20", "acl setuser {} app on"):
+        tool.run(line)
+    assert tool.findings() == {}
+
+
+def test_drift_between_nodes_ends_with_its_command(console, monkeypatch):
+    tool = console("timeout 70", APP)
+    cluster, odd = tool.cluster, tool.cluster.hosts[1]
+    for request in ("CONFIG SET timeout 80", "ACL SETUSER app +set", "ACL SETUSER other on"):
+        cluster.do(request, odd)
+        tool.cure("settings-differ")
+    tool.run("call {} CONFIG SET timeout 80")
+    cluster.edit("timeout ", "80")
+    tool.cure("setting-changed-locally")
+    cluster.edit("timeout ", "90")
+    cluster.restart_with(odd)
+    tool.cure("setting-partly-edited")
+    assert cluster.values("timeout") == ["90"] * 3
+    monkeypatch.setattr(odd.world, "allow_descriptors", lambda count: min(count, 15_000))
+    tool.run("config set {} maxclients 20000", code=1)
+    tool.cure("setting-not-applied")
+
+
+def test_a_node_without_a_majority_may_be_outdated(console):
+    tool = console()
+    tool.run("config set {} timeout 0")
+    for host in tool.cluster.hosts:
+        host.crash()
+    tool.cluster.hosts[0].start()
+    tool.cluster.run(3000)
+    assert "shared-state-outdated" in tool.findings()
+    for host in tool.cluster.hosts[1:]:
+        host.start()
+    tool.cluster.run(10_000)
+    assert "shared-state-outdated" not in tool.findings()
+
+
+@pytest.mark.parametrize(
+    ("appendonly", "save", "saves_first"),
+    [("yes", "8 1", False), ("yes", "8 1", True), ("yes", "", False), ("no", "8 1", True)],
+)
+def test_first_aid_for_full_disks_lasts_and_is_reported_until_it_is_undone(
+    starling, appendonly, save, saves_first
+):
+    tool = Console(starling, cluster := Sharing(appendonly=appendonly))
+    tool.run(f"call {{}} CONFIG SET save '{save}'")
+
+    def write():
+        return cluster.standalone().call("SET", "key", "value")
+
+    cluster.run(2000)
+    for host in cluster.hosts:
+        host.disk.fault = "full"
+        cluster.send(host.host, *(["BGSAVE"] if saves_first else ["SET", "key", "value"]))
+    cluster.run(1500)
+    assert write().startswith(b"MISCONF")
+    _repair, aid, *back = tool.findings()["sick-primary"]["remedies"]
+    tool.follow(aid)
+    for _ in range(2):
+        assert write() == b"OK"
+        cluster.run(10_000)
+    assert {"first-aid-in-force", "setting-not-stored"} <= {*tool.findings()}
+    for host in cluster.hosts:
+        host.disk.fault = None
+    cluster.run(15_000)
+    [(code, finding)] = tool.findings().items()
+    assert code == "first-aid-in-force"
+    for step in back if saves_first else finding["remedies"][:-1]:
+        tool.follow(step)
+        assert write() == b"OK"
+    assert tool.findings() == {}
+    assert cluster.values("appendonly") == [appendonly] * 3
+    assert cluster.values("stop-writes-on-bgsave-error") == ["yes"] * 3
+
+
+def test_a_shell_passes_on_quoted_values_unchanged():
+    args = ["", "it's $HOME *", "a\tb"]
+    assert output_of("bash", "-c", f"printf '%s|' {quoted(*args)}").split("|")[:-1] == args

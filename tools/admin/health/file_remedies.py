@@ -1,0 +1,138 @@
+"""The commands that end a difference between files and what is in force, in either direction.
+
+The nodes report no password. A command takes it from a shell variable, and does not run while that is unset.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from starling.cluster.spec.options import DIRECTIVES
+from starling.tools.admin.client import parse_address
+from starling.tools.admin.health.findings import Remedy
+from starling.tools.admin.settings.state import USER, FileEntry, FileStatus, is_secret
+
+SHAPE_FLAGS = {"cluster-shards": "--shards", "cluster-replicas": "--replicas"}
+SECRET = '"${SECRET:?}"'
+_RESET_PERMISSIONS = "resetkeys resetchannels clearselectors"
+
+
+def quoted(*args: str) -> str:
+    """Quotes arguments for a shell, with escapes for what a terminal would not show."""
+
+    def escaped(arg: str) -> str:
+        return "$'" + "".join(f"\\x{byte:02x}" for byte in arg.encode(errors="surrogateescape")) + "'"
+
+    return " ".join(shlex.quote(arg) if arg.isprintable() else escaped(arg) for arg in args)
+
+
+def on_each(nodes: Iterable[str], command: str) -> str:
+    addresses = map(parse_address, nodes)
+    return " && ".join(f"redis-cli -h {quoted(host)} -p {port} {command}" for host, port in addresses)
+
+
+@dataclass
+class FileDrift:
+    """One difference, with the files of the nodes that have it, by address."""
+
+    entry: FileEntry
+    nodes: dict[str, FileStatus]
+    is_everywhere: bool
+    files_agree: bool
+    """Whether the other nodes' files have this value too."""
+    is_managed: bool
+
+    @property
+    def _first(self) -> str:
+        return quoted(min(self.nodes))
+
+    def _locally(self, command: str) -> str:
+        if self.is_everywhere:
+            return f"starling call {self._first} {command}"
+        return on_each(sorted(self.nodes), command)
+
+    def apply(self) -> Remedy:
+        """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
+        action, command = self._apply_user() if self.entry.kind == USER else self._apply_directive()
+        if self.entry.shared and not self.files_agree:
+            action += ". That affects all nodes, so make their files agree first"
+        return Remedy(action, command)
+
+    def _apply_directive(self) -> tuple[str, str]:
+        entry, option = self.entry, DIRECTIVES.get(self.entry.name)
+        name, value = quoted(entry.name), quoted(entry.configured or "")
+        action = "Return to the default" if entry.source == "default" else "Apply the configured value"
+        if option is None or option.immutable or option.protected:
+            check = f"starling status {self._first} --can-stop {self._first} --wait"
+            return "Restart these nodes one at a time, each once it can be stopped", check
+        is_size = name in SHAPE_FLAGS and (name, entry.configured) != ("cluster-shards", "0")
+        if is_size and self.is_managed and entry.source == "file":
+            return "Resize the cluster", f"starling scale {self._first} {SHAPE_FLAGS[name]} {value}"
+        if is_secret(name) and entry.configured:
+            action, value = f"{action}, after you put it in $SECRET", SECRET
+        if name == "requirepass":
+            action += (
+                "; other passwords stop working" if entry.configured else "; clients then need no password"
+            )
+        if not entry.shared:
+            if name == "requirepass" and not entry.edited:
+                # CONFIG SET does nothing if only ACL SETUSER has changed the passwords.
+                rules = 'resetpass ">${SECRET:?}"' if entry.configured else "nopass"
+                return action, self._locally(f"ACL SETUSER default {rules}")
+            return action, self._locally(f"CONFIG SET {name} {value}")
+        # `unset` returns to the value that the node has started with, and keeps the valid passwords.
+        if entry.source == "default" and not entry.edited and name != "requirepass":
+            return action, f"starling config unset {self._first} {name}"
+        return action, f"starling config set {self._first} {name} {value}"
+
+    def _apply_user(self) -> tuple[str, str]:
+        entry, name = self.entry, quoted(self.entry.name)
+        if entry.configured is None:
+            shared = f"starling acl deluser {self._first} {'-- ' * name.startswith('-')}{name}"
+            return "Delete the user", shared if entry.shared else self._locally(f"ACL DELUSER {name}")
+        rules = entry.configured.split(" ")
+        action = "Apply the configured rules"
+        if "nopass" in rules and "nopass" not in (entry.in_force or "").split(" "):
+            action += ", which need no password"
+        if not entry.shared and all(each.acl_file for each in self.nodes.values()):
+            return f"{action}, with the rest of the ACL file", self._locally("ACL LOAD")
+        args, note = setuser_args(entry.configured, [entry.in_force])
+        action += note
+        if entry.shared:
+            return action, f"starling acl setuser {self._first} {name} {args}"
+        return action, self._locally(f"ACL SETUSER {name} {args}")
+
+    def keep(self) -> Remedy:
+        """Makes the configuration match what is in force."""
+        entry, files, option = self.entry, self.nodes.values(), DIRECTIVES.get(self.entry.name)
+        if entry.source in ("flag", "variable"):
+            return Remedy(f"To keep what is in force, change the {entry.source} for the next start")
+        action = "To keep what is in force, edit the files to match"
+        saving = f"{action}, or overwrite them, which drops all edits that are not applied"
+        if entry.kind == USER and all(each.acl_file for each in files):
+            return Remedy(saving, self._locally("ACL SAVE"))
+        # CONFIG REWRITE leaves includes alone, and writes neither a shared password nor the cluster's shape.
+        is_written = entry.kind == USER or (
+            option is not None and option.shown and not option.secret and entry.name not in SHAPE_FLAGS
+        )
+        if is_written and all(each.config_file and not each.has_includes for each in files):
+            return Remedy(saving, self._locally("CONFIG REWRITE"))
+        return Remedy(action)
+
+
+def setuser_args(wanted: str, current: Iterable[str | None]) -> tuple[str, str]:
+    """Returns the rules that make the `current` users the `wanted` one, and a clause on their variables."""
+    rules = wanted.split(" ")
+    args = f"{_RESET_PERMISSIONS} {quoted(*(each for each in rules if not each.startswith('#')))}"
+    if all(_passwords(each) == _passwords(wanted) for each in current):
+        return args, ""
+    variables = [f"RULE{index + 1}" for index in range(sum(each.startswith("#") for each in rules))]
+    note = f", after you put the user's >password or #hash in ${', $'.join(variables)}" if variables else ""
+    return " ".join(("resetpass", *(f'"${{{each}:?}}"' for each in variables), args)), note
+
+
+def _passwords(rules: str | None) -> set[str]:
+    return set(re.findall(r" (#\w+|nopass\b)", rules or ""))
