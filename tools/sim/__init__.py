@@ -4,4 +4,5 @@
 - `nodes` runs whole nodes on a simulated clock, network and disk.
 - `history` uses `nodes` to search for lost writes and linearizability violations.
 - `pairs` runs histories of sick nodes twice, with cluster-sick-failover on and off.
+- `verdicts` compares what `starling status` says during lasting faults with what then happens.
 """

@@ -45,6 +45,8 @@ from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
 from starling.tools.sim.pairs.plan import KINDS as PAIR_KINDS
 from starling.tools.sim.pairs.run import Pair, try_pair
 from starling.tools.sim.parallel import run_jobs
+from starling.tools.sim.verdicts.changes import KINDS as VERDICT_KINDS
+from starling.tools.sim.verdicts.run import try_verdicts
 
 app = typer.Typer()
 
@@ -354,6 +356,34 @@ def pairs(
         _show_service(found)
         acknowledged = sum(pair.on.appends.acknowledged for pair in found)
         say(f"{seeds} pairs, {acknowledged} checked writes; {len(broken)} seeds failed")
+    raise typer.Exit(1 if broken else 0)
+
+
+@app.command()
+def verdicts(
+    seeds: Seeds = 200,
+    seed: Seed = 1,
+    workers: Workers = 0,
+    only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(VERDICT_KINDS)))] = None,
+    timeline: Timeline = False,
+    brief: Brief = False,
+    as_json: Json = False,
+) -> None:
+    """Check the answers of `status --check` and `status --can-stop`.
+
+    Each seed leaves random faults in place. It fails if a slot stays unwritable although no operator is said
+    to be needed, or if a permitted stop loses a write or a slot. Exits with 1 if any seed fails.
+    """
+    kinds = tuple(_kinds(only, VERDICT_KINDS, "--only")) or VERDICT_KINDS
+    work = partial(try_verdicts, kinds=kinds, with_timeline=timeline)
+    found, broken = _search("verdicts", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
+    hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
+    if as_json:
+        typer.echo(json.dumps({"seeds": seeds, "hits": hits, "broken": [asdict(each) for each in broken]}))
+    else:
+        for name, count in sorted(hits.items()):
+            say(f"{count:>7} {name}")
+        say(f"{seeds} seeds; {len(broken)} failed")
     raise typer.Exit(1 if broken else 0)
 
 

@@ -116,6 +116,10 @@ class Faults:
         """Injects a random fault into one node, and returns whether it did."""
         return any(self._apply(self._of_one, machine) for _ in range(3))
 
+    def cause(self, kind: str, machine: Machine, duration_ms: int) -> None:
+        """Injects a fault of the given kind and duration, even if the run does not draw that kind."""
+        (self._of_one | self._of_many)[kind][2](machine, duration_ms)
+
     def strike_at(self, moment: str, kind: str, machine: Machine | None) -> None:
         """Strikes a node, unless this run has had its few strikes of that `kind`, and counts the `moment`."""
         if machine is not None and self._strikes[kind] < _STRIKES_MAX and self.strike(machine):

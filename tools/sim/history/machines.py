@@ -107,9 +107,9 @@ class Machine(SimHost):
         )
         return sum(KEY_BYTES + (len(each) if isinstance(each, bytes | bytearray) else 0) for each in values)
 
-    def terminate(self, *, failover: bool) -> None:
-        """Sends SIGTERM. The node saves its data, and with `failover` first hands its slots to a replica."""
-        shutdown = partial(self.node.shutdown, save=True, now=False, force=False, failover=failover)
+    def terminate(self, *, failover: bool, save: bool | None = True) -> None:
+        """Sends SIGTERM. The arguments are those of Shutdown.begin()."""
+        shutdown = partial(self.node.shutdown, save=save, now=False, force=False, failover=failover)
         self.world.run(partial(self.node.engine.when_idle, shutdown))
 
 
