@@ -88,7 +88,7 @@ def link_fault(report: ClusterReport, primary: MemberStatus, replica: MemberStat
     if not _serves_replicas(report, primary, replica):
         return None
     links = _listed_links(report.of(primary))
-    if replica.link == "up" and (silent_s := _silent_s(report, primary, replica)) >= _SILENCE_S:
+    if replica.link in ("up", "syncing") and (silent_s := _silent_s(report, primary, replica)) >= _SILENCE_S:
         text = f"its link to the client port of {primary.name} has been silent for {silent_s} s"
         return Cause(text, is_blocked=True)
     is_preparing = any(each["state"].startswith(("wait_", "send_")) for each in links)
@@ -118,6 +118,8 @@ def _listed_links(primary: NodeReport) -> list[dict[str, str]]:
 def _silent_s(report: ClusterReport, primary: MemberStatus, replica: MemberStatus) -> int:
     """Returns for how long the primary has had no ack, or else the replica has missed its pings."""
     node, links = report.of(replica), _listed_links(report.of(primary))
+    if replica.link == "syncing":  # So is a replica that has heard on the bus that it lacks writes.
+        return 0 if node.is_loading or replica.sickness else node.number("master_sync_last_io_seconds_ago")
     idle_s = node.number("master_last_io_seconds_ago")
     if "connected_slaves" not in report.of(primary).fields:
         return idle_s - int(node.directive("repl-ping-replica-period") or _PING_PERIOD_S)

@@ -19,7 +19,7 @@ from starling.tools.admin.health.reports import ClusterReport, are_down, names
 NO_MAJORITY = Kind(
     "no-majority",
     Severity.CRITICAL,
-    "Half of the voters or more are down, so no replica can be elected",
+    "Half of the voters or more are down or cannot save a vote, so no replica can be elected",
     "Start them again, or take over without a vote",
 )
 NO_SUCCESSOR = Kind(
@@ -45,6 +45,7 @@ _OBSTACLES = {
     "damaged-data": "has data that was edited or is damaged",
     "voter-in-doubt": "needs the vote of a primary that may itself have been replaced by a node that is gone",
 }
+_UNSAVED = "cannot write nodes.conf"
 _UNRECEIVED = "the writes that are newer than its data"
 _LOSSES = {
     "no-data": "the writes that are newer than its data, even acknowledged ones",
@@ -71,8 +72,12 @@ class _Outages:
         dead = [each for each in self._owners if each.id in self._down]
         voters = self._status.voters
         absent = [each for each in voters if each in self._down or self._status.member(each) is None]
+        unsaved = self._unsaved([each for each in self._report.members if each.id in voters])
         if voters and 2 * len(absent) >= len(voters):
             yield self._too_few_voters(absent)
+        elif dead and voters and 2 * (len(absent) + len(unsaved)) >= len(voters):
+            text = f"{are_down(dead)}, and no replica gets a majority: {names(unsaved)} {_UNSAVED}"
+            yield NO_MAJORITY.found([*dead, *unsaved], text, _start(dead), _repair(unsaved))
         elif dead and not voters and 2 * len(dead) >= len(self._owners):
             yield self._no_majority(dead)
         else:
@@ -125,7 +130,8 @@ class _Outages:
         resume = Remedy(
             f"Resume or reconnect {names(away)}: an in-sync replica takes over unless it loses data"
         )
-        remedies = _start([primary]), *([resume] if away else []), self._last_resort(primary)
+        repairs = [_repair(unsaved)] if (unsaved := self._unsaved(replicas)) else []
+        remedies = _start([primary]), *repairs, *([resume] if away else []), self._last_resort(primary)
         return NO_SUCCESSOR.found([primary, *replicas], text, *remedies)
 
     def _waiting(self, primary: MemberStatus) -> Finding:
@@ -178,12 +184,18 @@ class _Outages:
         copies.sort(key=lambda each: (each[1].state.is_flawed, -each[1].state, -each[1].position.offset))
         return reduce(lambda best, each: each if is_better(each[1], best[1]) else best, copies)[0]
 
+    def _unsaved(self, members: Sequence[MemberStatus]) -> list[MemberStatus]:
+        return [each for each in members if not self._report.of(each).can_save_votes]
+
     def _describe_obstacle(self, member: MemberStatus) -> str:
+        if not member.failover_blocked:
+            return _UNSAVED
         return _OBSTACLES.get(member.failover_blocked, f"reports {member.failover_blocked}")
 
     def _is_blocked(self, replica: MemberStatus) -> bool:
         """A replica that is loading a full sync can stand once it has finished."""
-        return replica.failover_blocked != "" and not self._report.of(replica).is_loading
+        node = self._report.of(replica)
+        return not node.can_save_votes or (replica.failover_blocked != "" and not node.is_loading)
 
 
 def _copy_of(fields: Mapping[str, str]) -> DataReport:
@@ -200,6 +212,10 @@ def _copy_of(fields: Mapping[str, str]) -> DataReport:
 def _has_partial_writes(fields: Mapping[str, str]) -> bool:
     """While its script still runs, a node does not answer CLUSTER INFO."""
     return fields.get("cluster_node_health") == "script-stuck"
+
+
+def _repair(members: Sequence[MemberStatus]) -> Remedy:
+    return Remedy(f"Repair the disk of {names(members)}, or free some space")
 
 
 def _start(members: Sequence[MemberStatus]) -> Remedy:

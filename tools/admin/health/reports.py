@@ -48,6 +48,12 @@ class NodeReport:
         return self.fields.get("loading") == "1"
 
     @property
+    def can_save_votes(self) -> bool:
+        """A node neither votes nor takes over before nodes.conf has the new epoch."""
+        is_stalled = self.fields.get("cluster_node_health") == "disk-stalled"
+        return not is_stalled and self.fields.get("cluster_config_save_status") != "err"
+
+    @property
     def node_timeout_s(self) -> float:
         return int(self.directive("cluster-node-timeout") or _NODE_TIMEOUT_MS) / 1000
 

@@ -33,6 +33,7 @@ WRITES_AWAIT_SYNC = Kind(
     Severity.WARNING,
     "A primary refuses writes until a replica or spare has synced",
     "Wait for the sync",
+    is_rechecked=True,
 )
 IMPORT_INTERRUPTED = Kind(
     "import-interrupted",
