@@ -14,7 +14,7 @@ _REPAIR = "Open the bus ports for TCP and UDP, and give all nodes the same `clus
 PARTITIONED = Kind(
     "partitioned",
     Severity.CRITICAL,
-    "A running primary cannot reach a majority of the voters, and no replica can replace it",
+    "Neither a primary nor a replica that could replace it reaches a majority of the voters",
     _REPAIR,
     is_rechecked=True,
 )
@@ -39,12 +39,13 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         reporters = (each for each in report.members if report.of(each).suspects & ids)
         text = f"flagged as failing by {names(reporters)}, but answering: {names(flagged)}"
         yield BUS_UNREACHABLE.found(flagged, f"{text}; check the cluster bus if it lasts")
-        if stranded := [each for each in report.owners if _is_stranded(report, each)]:
-            text = (
-                f"The slots of {names(stranded)} are not served: no node that could serve them reaches a "
-                "majority of the voters on the cluster bus"
-            )
-            yield PARTITIONED.found(stranded, text)
+    is_split = flagged or any(each.indirect_ids & report.nodes.keys() for each in report.nodes.values())
+    if is_split and (stranded := [each for each in report.owners if _is_stranded(report, each)]):
+        text = (
+            f"The slots of {names(stranded)} are not served: no node that could serve them reaches a "
+            "majority of the voters on the cluster bus"
+        )
+        yield PARTITIONED.found(stranded, text)
     # Nodes whose bus settings differ cannot communicate, so one answer is enough.
     if _has_open_bus(report.best):
         text = (
@@ -56,10 +57,15 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 
 def _is_stranded(report: ClusterReport, primary: MemberStatus) -> bool:
     voters = set(report.status.voters) or {each.id for each in report.owners}
-    candidates = [each for each in report.live_replicas(primary) if not each.failover_blocked]
-    candidates += [] if report.is_down(primary) else [primary]
-    reached = (len(voters - report.of(each).suspects) for each in candidates)
-    return bool(candidates) and 2 * max(reached) <= len(voters)
+    replicas = (report.of(each) for each in report.live_replicas(primary) if not each.failover_blocked)
+    # Unlike a probe, a vote is never relayed, and a primary does not vote for its own replacement.
+    electors = voters - {primary.id} - {key for key, node in report.nodes.items() if not node.can_save_votes}
+    reached = [electors - each.suspects - each.indirect_ids for each in replicas if each.can_save_votes]
+    if not report.is_down(primary):
+        # A node that stalls often restarts its probe timeouts, and so may never flag the others.
+        accusers = {key for key, node in report.nodes.items() if primary.id in node.unanswered}
+        reached.append(voters - report.of(primary).suspects - accusers)
+    return bool(reached) and 2 * max(map(len, reached)) <= len(voters)
 
 
 def _has_open_bus(node: NodeReport) -> bool:

@@ -73,11 +73,12 @@ class _Outages:
         voters = self._status.voters
         absent = [each for each in voters if each in self._down or self._status.member(each) is None]
         unsaved = self._unsaved([each for each in self._report.members if each.id in voters])
+        # With write acks, the voters must also save each change of the in-sync set.
+        needs_votes = dead or any(self._report.of(each).number("write_acks") for each in self._owners)
         if voters and 2 * len(absent) >= len(voters):
             yield self._too_few_voters(absent)
-        elif dead and voters and 2 * (len(absent) + len(unsaved)) >= len(voters):
-            text = f"{are_down(dead)}, and no replica gets a majority: {names(unsaved)} {_UNSAVED}"
-            yield NO_MAJORITY.found([*dead, *unsaved], text, _start(dead), _repair(unsaved))
+        elif voters and needs_votes and 2 * (len(absent) + len(unsaved)) >= len(voters):
+            yield self._too_few_disks(absent, unsaved)
         elif dead and not voters and 2 * len(dead) >= len(self._owners):
             yield self._no_majority(dead)
         else:
@@ -118,6 +119,12 @@ class _Outages:
                 self._takeover(best, action, "the writes that only they have, even acknowledged ones")
             )
         return NO_MAJORITY.found(dead, text, *remedies)
+
+    def _too_few_disks(self, absent: Sequence[str], unsaved: Sequence[MemberStatus]) -> Finding:
+        text = f"No majority of the voters can save a vote: {names(unsaved)} {_UNSAVED}"
+        if dead := [self._status.member(each) or MemberStatus(each) for each in absent]:
+            text += f", and {are_down(dead)}"
+        return NO_MAJORITY.found([*dead, *unsaved], text, *([_start(dead)] if dead else []), _repair(unsaved))
 
     def _no_successor(self, primary: MemberStatus) -> Finding:
         replicas = self._report.replicas(primary)

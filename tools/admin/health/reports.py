@@ -57,10 +57,20 @@ class NodeReport:
     def node_timeout_s(self) -> float:
         return int(self.directive("cluster-node-timeout") or _NODE_TIMEOUT_MS) / 1000
 
+    @property
+    def indirect_ids(self) -> set[str]:
+        """The members that answer this node's probes only through others."""
+        return {*self.fields.get("cluster_indirect_ids", "").split()}
+
     @cached_property
     def suspects(self) -> set[str]:
         """The ids of the members that this node flags as PFAIL or FAIL."""
         return {each.id for each in self.view if each.flags & {"fail", "fail?"}}
+
+    @cached_property
+    def unanswered(self) -> set[str]:
+        """The suspects that are still silent. A primary that returns keeps its FAIL flag for a while."""
+        return {each.id for each in self.view if each.owes_pong} & self.suspects
 
 
 class ClusterReport:

@@ -51,6 +51,7 @@ class Member:
     migrating: dict[int, str] = field(default_factory=dict)
     importing: dict[int, str] = field(default_factory=dict)
     listed: Address = ("", 0)
+    owes_pong: bool = field(default=False, compare=False)
 
     @property
     def is_primary(self) -> bool:
@@ -123,6 +124,7 @@ def _parse_line(columns: list[str], queried: Address) -> Member:
         flags=flags,
         primary_id=None if columns[3] == "-" else columns[3],
         epoch=int(columns[6]),
+        owes_pong=columns[4] != "0",
         listed=(host, int(port)),
     )
     for column in columns[8:]:

@@ -4,6 +4,7 @@ import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
+from tests.cluster.node.replication.test_replica_health import UNKNOWN, replicate
 from tests.tools.admin.autopilot.test_remedies import Unsharded
 from tests.tools.admin.autopilot.test_subcommands import at
 from tests.tools.admin.health.staging import Operator
@@ -39,3 +40,53 @@ def test_an_election_that_a_node_cannot_save(starling, kind, code, fault):
     assert f"Repair the disk of {at(sick)}" in finding["remedies"][1]["action"]
     sick.disk.fault = None
     operator.sees_gone(code, "slots-unserved")
+
+
+def test_an_in_sync_set_that_too_few_voters_can_save(starling):
+    cluster = Unsharded(cluster_write_acks="1", cluster_sick_failover="yes")
+    operator = Operator(starling, cluster, cluster.primary)
+    sick, dead = (each for each in cluster.hosts if each.core.me.is_replica)
+    sick.disk.fault = "hanging-fsync"
+    dead.crash()
+    cluster.send(cluster.primary.host, "SET", "k", "x")
+    cluster.simulation.run_for(5 * TIMEOUT_MS)
+    assert "NOREPLICAS" in str(cluster.primary.call("SET", "k", "x"))
+    operator.sees("no-majority", f"{at(sick)} cannot write nodes.conf", f"{at(dead)} is down")
+    sick.disk.fault = None
+    operator.sees_gone("no-majority")
+    assert cluster.primary.call("SET", "k", "x") == b"OK"
+
+
+def test_a_candidate_that_reaches_a_voter_only_through_others(starling):
+    shard = Shard()
+    operator = Operator(starling, shard)
+    shard.network.cut([shard.replica.host], [shard.hosts[1].host])
+    shard.run(2 * TIMEOUT_MS)
+    assert "partitioned" not in operator.codes()
+    shard.primary.crash()
+    shard.run(2 * TIMEOUT_MS)
+    operator.sees("partitioned", at(shard.primary))
+    shard.network.heal()
+    operator.sees_gone("partitioned", "slots-unserved")
+
+
+def test_a_replica_that_cannot_apply_a_command(starling):
+    shard = Shard()
+    operator = Operator(starling, shard)
+    replicate(shard, UNKNOWN)
+    operator.sees("sync-failing", at(shard.replica), "could not apply")
+    shard.restart(shard.replica, files={})
+    operator.sees_gone("sync-failing", "replica-syncing")
+
+
+def test_a_primary_that_has_not_noticed_that_it_is_cut_off(starling):
+    shard = Shard()
+    operator = Operator(starling, shard)
+    shard.replica.crash()
+    shard.run(2 * TIMEOUT_MS)
+    shard.primary.call("CONFIG", "SET", "cluster-node-timeout", "600000")
+    shard.isolate(shard.primary)
+    shard.run(2 * TIMEOUT_MS)
+    operator.sees("partitioned", at(shard.primary))
+    shard.network.heal()
+    operator.sees_gone("partitioned")
