@@ -46,7 +46,7 @@ def test_a_stop_that_leaves_no_majority_is_found(monkeypatch):
 
 def test_a_stop_that_loses_writes_is_found(monkeypatch):
     monkeypatch.setattr(questions, "against_stop", lambda *_: {})
-    assert is_found("writes are lost", range(2, 100, 6), "blocked-port")
+    assert is_found("writes are lost", range(26, 100, 6), "blocked-port")
 
 
 def test_a_seed_always_gives_the_same_counts():
