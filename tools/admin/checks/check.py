@@ -84,13 +84,14 @@ def check(cluster: Cluster | Views, migrations: Sequence[SlotMigration] = ()) ->
         *(each.slots for each in migrations if {each.source_id, each.target_id} <= cluster.views.keys())
     )
     covered = moving.union(*(member.slots for member in cluster.members if member.is_primary))
-    signatures = {_signature(view, moving) for view in cluster.views.values()}
+    slot_maps = (_slot_map(view, moving) for view in cluster.views.values())
+    first = next(slot_maps, None)
     # A node that is marked FAIL does not make the cluster unhealthy, but the operator must be warned of it.
     marks = {
         node_id: member.flags & {"fail", "noaddr", "handshake"} for node_id, member in cluster.absent.items()
     }
     return Health(
-        agreed=len(signatures) == 1,
+        agreed=first is not None and all(each == first for each in slot_maps),
         open_slots=_open_slots(cluster),
         uncovered=set(range(SLOT_COUNT)) - covered,
         lost={node_id: reason for node_id, reason in cluster.lost.items() if not marks[node_id]},
@@ -117,9 +118,9 @@ def describe_migration(cluster: Cluster | Views, migration: SlotMigration) -> st
     return f"[INFO] {text} ({migration.state}{sent if migration.total_bytes else ''})."
 
 
-def _signature(view: list[Member], ignored: set[int]) -> str:
-    owned = {member.id: member.slots - ignored for member in view}
-    return "|".join(sorted(f"{node_id}:{show_ranges(slots)}" for node_id, slots in owned.items() if slots))
+def _slot_map(view: list[Member], ignored: set[int]) -> dict[str, set[int]]:
+    owned = {member.id: member.slots - ignored if ignored else member.slots for member in view}
+    return {node_id: slots for node_id, slots in owned.items() if slots}
 
 
 def _open_slots(cluster: Cluster | Views) -> dict[int, list[str]]:

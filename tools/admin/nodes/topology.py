@@ -76,12 +76,15 @@ class Member:
         return f"the {role} {name} {problems or 'is healthy'}"
 
 
-def parse_nodes(text: str, queried: Address) -> list[Member]:
+LineCache = dict[tuple[object, ...], Member]
+
+
+def parse_nodes(text: str, queried: Address, cache: LineCache | None = None) -> list[Member]:
     """Parses the CLUSTER NODES reply of the node at `queried`, and puts that node first. Raises
-    AdminError.
+    AdminError. Views that share a `cache` share their equal members, which must then not be changed.
     """
     try:
-        members = [_parse_line(line.split(), queried) for line in text.splitlines() if line.strip()]
+        members = [_parse_cached(line.split(), queried, cache) for line in text.splitlines() if line.strip()]
     except (ValueError, IndexError) as error:
         raise AdminError(f"{show(queried)} sent an invalid CLUSTER NODES reply: {error}") from error
     members.sort(key=lambda member: "myself" not in member.flags)
@@ -109,6 +112,14 @@ def read_view(
             raise AdminError(not_a_cluster_node(client)) from error
     flags = frozenset(("myself", "master", "standalone"))
     return [Member(show(address), address, 0, flags, None, 0, set(range(SLOT_COUNT)), listed=address)]
+
+
+def _parse_cached(columns: list[str], queried: Address, cache: LineCache | None) -> Member:
+    if cache is None:
+        return _parse_line(columns, queried)
+    columns[4] = columns[5] = ""  # The times of the last ping and pong always differ.
+    key = "myself" in columns[2] and queried, *columns
+    return cache.get(key) or cache.setdefault(key, _parse_line(columns, queried))
 
 
 def _parse_line(columns: list[str], queried: Address) -> Member:
