@@ -1,16 +1,40 @@
 # Prometheus alerting rules for nodes that are scraped in a job named "starling".
+# `findings` lists the codes that `starling status` may show meanwhile, with the nodes and the remedy.
+# reference/findings.md explains them.
 groups:
   - name: starling
     rules:
       - alert: NodeDown
         expr: up{job="starling"} == 0
         for: 1m
+        annotations: {findings: no-answer node-failed}
       - alert: ClusterDown  # some slots are not served, or the node is in a minority partition
         expr: redis_cluster_state == 0
         for: 30s
+        annotations: {findings: no-majority no-successor partitioned slots-unassigned not-joined}
+      - alert: SlotsNotServed  # also with cluster-require-full-coverage no
+        expr: redis_cluster_slots_ok < 16384
+        for: 1m
+        annotations: {findings: no-majority no-successor slots-unassigned slots-unserved}
+      - alert: FailoverBlocked  # the label `cause` says why
+        expr: starling_failover_blocked == 1
+        for: 1m
+        annotations: {findings: no-successor waiting-for-replica}
+      - alert: WritesRefused  # the label `cause` says why
+        expr: starling_writes_refused == 1
+        for: 1m
+        annotations: {findings: too-few-replicas out-of-memory import-interrupted writes-await-sync}
+      - alert: NodeIdInUse  # the node runs on a copy of another node's directory
+        expr: starling_node_id_in_use == 1
+        annotations: {findings: id-in-use}
+      - alert: NodeNotReady  # /ready gives the reason
+        expr: starling_ready == 0
+        for: 15m
+        annotations: {findings: not-joined not-ready replica-syncing}
       - alert: MemberFailed  # a majority marked a node as FAIL, and it has not come back
         expr: max(starling_members{state="fail"}) > 0
         for: 5m
+        annotations: {findings: node-failed}
       - alert: PrimaryWithoutReplica  # its slots would become unavailable if it died
         expr: >
           redis_connected_slaves == 0 and on (instance) redis_instance_info{role="master"}
@@ -19,22 +43,30 @@ groups:
       - alert: NoVoterMayFail  # one more failure would stop an unsharded cluster
         expr: 2 * (starling_voters_reachable - 1) <= starling_voters
         for: 5m
+        annotations: {findings: no-extra-voter}
       - alert: ClientsFindNoPrimary  # connections to standalone-port get MASTERDOWN
         expr: increase(starling_relay_wait_timeouts_total[5m]) > 0
       - alert: AutopilotStuck  # `starling status` gives the reason
         expr: max by (state) (starling_autopilot_state{state=~"founding|no-coordinator|waiting"}) == 1
         for: 15m
+        annotations: {findings: autopilot-waiting not-joined}
       - alert: AutopilotPaused  # failed nodes are not replaced
         expr: max(starling_autopilot_state{state="paused"}) == 1
         for: 1h
+        annotations: {findings: autopilot-paused}
       - alert: AutopilotStepsFailing  # `starling events` gives the errors
         expr: sum(increase(starling_autopilot_steps_total{outcome="failed"}[30m])) > 3
       - alert: AutopilotWarning  # such as a shard within one zone, or a seed of another cluster
         expr: max(starling_autopilot_warnings) > 0
         for: 30m
+        annotations: {findings: autopilot-warning}
       - alert: ReplicaLinkDown
         expr: redis_master_link_up == 0
         for: 1m
+        annotations: {findings: replica-refused replication-blocked sync-failing replica-syncing}
+      - alert: ReplicaSilent  # a link whose packets are dropped stays up until repl-timeout
+        expr: redis_connected_slave_lag_seconds > 10
+        annotations: {findings: replication-blocked}
       - alert: MemoryNearlyFull
         expr: redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
         for: 5m
@@ -44,12 +76,14 @@ groups:
         expr: redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
       - alert: NodeSick
         expr: starling_node_sick == 1
+        annotations: {findings: sick-primary sick-node}
       - alert: SettingsNotStored
         expr: starling_unstored_settings > 0
         for: 5m
       - alert: CertificateRefused  # the node keeps its previous one; `starling check` says why
         expr: starling_tls_reload_failed == 1
         for: 5m
+        annotations: {findings: certificate-refused}
       - alert: BackgroundErrors  # search the log for "Unhandled error in"
         expr: increase(starling_background_errors_total[5m]) > 0
       - alert: ClusterConfigNotSaved  # the node cannot vote
@@ -60,6 +94,7 @@ groups:
       - alert: ClusterViewsDiffer  # gossip is not getting through: look for a firewall between nodes
         expr: rate(starling_gossip_view_mismatch_seconds_total[5m]) > 0.5
         for: 10m
+        annotations: {findings: views-differ bus-unreachable}
       - alert: UnauthenticatedBusTraffic  # an outside host, or a node with a different cluster-secret
         expr: rate(starling_bus_frames_unauthenticated_total[5m]) > 0
         for: 5m

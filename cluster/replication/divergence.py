@@ -44,6 +44,10 @@ class Divergence:
         self._resync_ms = None if is_unknown_command else now_ms + self._delay_ms
         self._delay_ms = min(2 * self._delay_ms, DELAY_MAX_MS)
 
+    @property
+    def will_resync(self) -> bool:
+        return bool(self.error) and self._resync_ms is not None
+
     def wants_full_sync(self, now_ms: int) -> bool:
         return bool(self.error) and self._resync_ms is not None and now_ms >= self._resync_ms
 

@@ -21,6 +21,7 @@ from prometheus_client.samples import Sample
 from starling.cluster.commands.cluster.nodes import info_fields
 from starling.cluster.commands.server.info import section_fields
 from starling.cluster.node.monitoring.autopilot_metrics import autopilot_metrics
+from starling.cluster.node.monitoring.health_metrics import health_metrics
 from starling.cluster.server.context import Context
 from starling.cluster.server.latency import cumulative
 from starling.cluster.server.server import Server
@@ -269,6 +270,7 @@ def _families(server: Server) -> Iterator[MetricFamily]:
     yield _instance(context)
     is_refused = int(bool(server.tls_reload_error))
     yield _family("starling_tls_reload_failed", "1 while new TLS files are refused", [({}, is_refused)])
+    all_fields: dict[str, object] = {}
     for section, rows in _FIELDS.items():
         fields = section_fields(context, section)
         if section == "cluster" and server.core is not None:
@@ -279,11 +281,13 @@ def _families(server: Server) -> Iterator[MetricFamily]:
             unstored = len(server.core.shared.unstored.entries)
             yield _family("starling_unstored_settings", "Shared directives not stored yet", [({}, unstored)])
             yield from starmap(_family, autopilot_metrics(server.core, fields))
+        all_fields |= fields
         primary = {name: fields[name] for name in fields if name in ("master_host", "master_port")}
         for field, (name, text) in rows.items():
             if field in fields:
                 labels: Labels = primary if _PRIMARY_FIELDS.match(field) else {}
                 yield _family(name, text, [(labels, _number(field, fields[field]))])
+    yield from starmap(_family, health_metrics(server, all_fields))
     yield from _without_info_fields(server)
     yield from _databases(server)
     yield from _replicas(server)

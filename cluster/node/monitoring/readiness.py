@@ -1,5 +1,6 @@
 """Decides whether this node should get traffic. Load balancers use this, and Kubernetes waits for it before
-it restarts the next node.
+it restarts the next node. The findings and the alerts get the same answer, as cluster_not_ready in CLUSTER
+INFO and as the metric starling_ready.
 
 Trouble on other nodes must never make this one unready. If an outage made every node unready, operators
 could not reach them and Kubernetes would wait forever. A replica whose primary is down is therefore ready
@@ -37,6 +38,9 @@ def why_not_ready(server: Server) -> str:
         return "it is about to become a voter"
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""
+    if replication.divergence.will_resync and replication.link_up:
+        # It cannot take over until then. One that needs an upgrade instead must not stall the rollout.
+        return "it could not apply a command from its primary, and needs a full sync"
     if replication.primary is not None and not replication.is_stale:
         # A rolling restart must not go on while this replica cannot acknowledge writes.
         awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof()

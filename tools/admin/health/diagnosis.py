@@ -33,7 +33,8 @@ def diagnose(report: ClusterReport) -> list[Finding]:
         # Its view of the other members is outdated, so any further advice could be wrong.
         text = "This process stays out of the cluster, because another one has its node id; see its log"
         return [ID_IN_USE.found([entry], text)]
-    found = sorted((each for rule in _RULES for each in rule(report)), key=lambda each: -each.severity)
+    found = [each for rule in _RULES for each in rule(report)]
+    found = sorted(found + nodes.find_unready(report, found), key=lambda each: -each.severity)
     if worst(found) is Severity.CRITICAL:  # The autopilot may be waiting for something that cannot happen.
         return [each for each in found if each.kind is not autopilot.AUTOPILOT_WAITING]
     return found

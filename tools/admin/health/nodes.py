@@ -46,6 +46,12 @@ SICK_NODE = Kind(
     "A replica or spare cannot save writes, or a script blocks it",
     "Repair its disk or free some space, or end the script",
 )
+NOT_READY = Kind(
+    "not-ready",
+    Severity.WARNING,
+    "A node's `/ready` answers 503, and no other finding names that node",
+    "Wait until it is ready before you restart another node; if that takes long, see its log",
+)
 CERTIFICATE_REFUSED = Kind(
     "certificate-refused",
     Severity.WARNING,
@@ -62,6 +68,17 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             yield _failed(report, member)
         elif member.id in report.silent:
             yield NO_ANSWER.found([member], report.silent[member.id])
+
+
+def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
+    if report.status.state == "founding":
+        return []
+    named = {node_id for each in others for node_id in each.nodes}
+    return [
+        NOT_READY.found([member], f"{member.name} is not ready: {reason}")
+        for member in report.members
+        if (reason := report.of(member).fields.get("cluster_not_ready")) and member.id not in named
+    ]
 
 
 def _failed(report: ClusterReport, member: MemberStatus) -> Finding:
