@@ -14,6 +14,9 @@ from playwright.sync_api import Page, expect
 from starling.testing import Cluster
 from starling.tools.admin.client import Client, show
 from starling.tools.admin.common.slots import even_shares
+from starling.tools.admin.health.findings import Remedy
+from starling.tools.admin.health.nodes import NODE_FAILED
+from starling.tools.admin.health.outages import NO_SUCCESSOR
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.page_state import PageState
 from starling.tools.dashboard.server import PageServer
@@ -53,6 +56,7 @@ def test_slots_change_colour_when_a_replica_takes_over(cluster: RunningCluster) 
         assert len(after.items() - before.items()) == 1
         expect(page.locator(f"[data-node='{show(lost.address)}']")).to_have_attribute("data-state", "FAIL")
         expect(page.locator("#events")).to_contain_text(f"{successor.address[1]} is now a primary")
+        expect(page.locator("#findings")).to_contain_text(f"{show(lost.address)} has failed")
         dead = page.locator("#rumors li", has_text=f"{lost.address[1]} is dead")
         expect(dead.locator("time")).to_contain_text(":")
 
@@ -115,9 +119,8 @@ def fed(heat=lambda _: {}, **options: Any) -> Iterator[tuple[Feed, Page]]:
 
 def test_a_cluster_without_reports_is_not_shown_as_down() -> None:
     with fed() as (feed, page):
-        for state, text in (("", "Waiting for the nodes to respond"), ("ok", "The cluster is down")):
-            feed.publish({"cluster": {"state": "fail", "tells": True, "nodes": [a_node(0, state=state)]}})
-            expect(page.locator("#state")).to_have_text(text)
+        feed.publish({"cluster": {"state": "fail", "tells": True, "nodes": [a_node(0)]}, "findings": None})
+        expect(page.locator("#state")).to_have_text("Waiting for the nodes to respond")
 
 
 def test_an_event_with_a_whole_id_is_not_clipped() -> None:
@@ -133,30 +136,39 @@ def three_shards():
     return nodes + [a_node(at + 3, primary=f"1700{at}", beside=f"1700{at}") for at in range(3)]
 
 
-def test_slots_without_a_live_primary_are_reported_before_the_nodes_agree() -> None:
+def test_findings_make_the_header_and_an_open_remedy_survives_updates() -> None:
     nodes = three_shards()
-    nodes[0]["state"], nodes[3]["state"] = "silent", "no link"
+    nodes[0]["state"], nodes[3]["state"] = "no answer", "no link"
+    outage = NO_SUCCESSOR.found(
+        (), "<b>a</b> is down", Remedy("Give up", "starling fix", "all keys")
+    ).as_json()
     with fed() as (feed, page):
         feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}})
-        expect(page.locator("#state")).to_have_text("5,461 slots without a live primary: 17000 (silent)")
         expect(page.locator(".node.dead")).to_have_attribute("data-node", "127.0.0.1:17000")
         expect(page.locator(".node.degraded")).to_have_attribute("data-node", "127.0.0.1:17003")
-        nodes[0]["state"] = "ok"
-        feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}})
-        expect(page.locator("#state")).to_have_text("All slots are served, but check 17003 (no link)")
+        feed.publish({"findings": [outage, NODE_FAILED.found((), "for 1 s").as_json()]})
+        expect(page.locator("#state")).to_have_text("An operator is needed: no-successor")
+        for text in ("critical no-successor: <b>a</b> is down", "starling fix", "This loses all keys."):
+            expect(page.get_by_text(text)).to_be_visible()
+        page.get_by_text("for 1 s").click()
+        feed.publish({"findings": [NODE_FAILED.found((), "for 2 s").as_json()]})
+        expect(page.locator("#state")).to_have_text("1 warning: node-failed")
+        expect(page.locator("#findings summary")).to_have_text("warning node-failed: for 2 s")
+        expect(page.get_by_text(NODE_FAILED.remedy)).to_be_visible()
+        feed.publish({"findings": []})
+        expect(page.locator("#findings")).to_be_hidden()
 
 
 def test_a_self_managing_cluster_shows_its_autopilot_and_spares_look_healthy() -> None:
     nodes = [*three_shards(), a_node(6, is_spare=True), a_node(7, is_spare=True, is_drained=True)]
-    texts = {"state": "waiting", "activity": "needs <b>2</b> more nodes", "warnings": ["one zone"]}
+    texts = {"state": "waiting", "activity": "needs <b>2</b> more nodes"}
     with fed() as (feed, page):
         feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}, "autopilot": None})
         expect(page.locator(".node.spare .state")).to_have_text(["spare", "drained"])
-        expect(page.locator("#state")).to_have_text("The cluster is ok")
         expect(page.locator(".node.dead, .node.degraded")).to_have_count(0)
         expect(page.locator("#autopilot")).to_be_hidden()
         feed.publish({"autopilot": {**texts, "tone": "warn", "facts": [["coordinator", "17001"]]}})
-        for text in ("waiting", texts["activity"], "one zone", "coordinator17001"):
+        for text in ("waiting", texts["activity"], "coordinator17001"):
             expect(page.locator("#autopilot")).to_contain_text(text)
         expect(page.locator("#autopilot button")).to_have_count(0)
 

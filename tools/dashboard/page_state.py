@@ -51,9 +51,10 @@ class PageState:
         """
         monitor, rows = self.monitor, rows_of(self.monitor)
         self._charts.add(int(time.time()), rows)
-        names = self._names(rows)
+        names, findings = self._names(rows), monitor.findings
         found: dict[str, Any] = {
             "cluster": self._cluster(rows, names),
+            "findings": None if findings is None else [each.as_json() for each in findings],
             "autopilot": self._autopilot(rows, names),
             "figures": {row.id: _figures(row) for row in rows},
             "curves": self._charts.to_json(),

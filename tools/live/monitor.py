@@ -9,9 +9,9 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
+from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, UnsupportedError, read_status
 from starling.tools.admin.client import (
     Address,
     AdminError,
@@ -23,17 +23,27 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.health.findings import Finding
+from starling.tools.admin.health.node_state import node_state
+from starling.tools.admin.health.reading import read_node
+from starling.tools.admin.health.reports import NodeReport, status_from_view, with_answers
+from starling.tools.admin.migration.migrations import running_migrations
 from starling.tools.admin.monitoring.events import read_observations
 from starling.tools.admin.monitoring.timeline import ClusterEvent, Observation, Timeline
-from starling.tools.admin.nodes.sickness import SICKNESS
-from starling.tools.admin.nodes.topology import Member, parse_nodes, read_view
+from starling.tools.admin.nodes.sickness import ENDED_BY
+from starling.tools.admin.nodes.topology import LineCache, Member, read_view
 from starling.tools.live.processes import Process, is_paused, process_of
 from starling.tools.live.request_rate import RequestRate
+from starling.tools.live.verdict import Verdict, assemble
 from starling.tools.output import print_error
 
 TIMEOUT_S = 1.0
 """A node that takes longer than this to reply counts as not responding."""
 _POLL_S = 1.0
+_DETAILS_POLLS = 15
+"""A node's settings are read only once in this many polls."""
+_VERDICT_SHARE = 0.05
+"""The share of a core for the diagnosis, which compares all nodes' views."""
 _OBSERVATIONS_MAX = 3000
 _CUT_OFF_POLLS = 3
 
@@ -42,14 +52,17 @@ _CUT_OFF_POLLS = 3
 class NodeStatus:
     """The monitor's latest information about one node.
 
-    `fields` holds its last INFO and CLUSTER INFO replies, and `error` says why the last poll failed.
-    `fail_polls` counts consecutive polls in which it reported cluster_state:fail. `process` is set if it runs
-    on this machine. `supports_events` is None until CLUSTER EVENTS has been tried.
+    `fields` holds its last INFO and CLUSTER INFO replies, and `error` says why the last poll failed. `report`
+    is None unless it has answered that poll, if only with an error. `fail_polls` counts consecutive polls in
+    which it reported cluster_state:fail. `process` is set if it runs on this machine. `supports_events` is
+    None until CLUSTER EVENTS has been tried.
     """
 
     address: Address
     fields: dict[str, str] = field(default_factory=dict)
     error: str = ""
+    report: NodeReport | None = None
+    details_round: int | None = None
     process: Process | None = None
     fail_polls: int = 0
     last_event_id: int = 0
@@ -75,11 +88,13 @@ class NodeStatus:
         return key_count(self.fields)
 
 
-def _read_autopilot(node: NodeStatus, client: Client) -> AutopilotStatus | None:
-    if "cluster_autopilot_state" in node.fields:
-        with suppress(ServerError):  # The user may lack the permission.
-            return read_status(client, with_members=True)
-    return None
+def _read_status(node: NodeStatus, client: Client, view: list[Member]) -> AutopilotStatus:
+    if "cluster_autopilot_state" in node.fields or "starling_version" in node.fields:
+        with suppress(ServerError, UnsupportedError):  # The user may lack the permission.
+            status = read_status(client, with_members=True)
+            # A node that has met no other does not know its own IP address.
+            return status if view[1:] else replace(status, members=status_from_view(view).members)
+    return status_from_view(view)
 
 
 class ClusterMonitor:
@@ -108,6 +123,9 @@ class ClusterMonitor:
         self.is_idle = False
         self._observations: list[Observation] = []
         self._nodes: dict[Address, NodeStatus] = {}
+        self._lines_round = 0
+        self._lines: LineCache = {}
+        """Each poll of each node would otherwise build a megabyte of slot sets."""
         self.names: dict[str, str] = {}
         self.events: list[ClusterEvent] = []
         self.autopilot: AutopilotStatus | None = None
@@ -115,7 +133,11 @@ class ClusterMonitor:
             members = read_view(first, print_error, allows_standalone=True)
             if members[0].is_standalone and (error := hidden_cluster(first)):
                 raise AdminError(error)
+        self._status = status_from_view(members)
+        self._verdict = Verdict()
         self._update_members(members)
+        if not self.is_standalone:
+            threading.Thread(target=self._diagnose_loop, daemon=True).start()
         threading.Thread(target=self._rebuild_timeline, daemon=True).start()
 
     def stop(self) -> None:
@@ -135,30 +157,19 @@ class ClusterMonitor:
         node = self.of(member)
         if is_paused(node.process):
             return "paused"
-        if "fail" in member.flags:
-            return "FAIL"
-        if "fail?" in member.flags:
-            return "PFAIL"
-        if node.error == "LOADING":
-            return "loading"
-        if node.error:
-            return node.error if node.error.isupper() else "silent"
-        if not node.fields:
+        (listed,) = status_from_view([replace(member, flags=member.flags - {"handshake"})]).members
+        if listed.health == "ok" and not (node.fields or node.error):
             return ""
-        if node.fields.get("loading") == "1":
-            return "loading"
-        if "cluster_failover_blocked" in node.fields:
-            return "blocked"
-        if SICKNESS in node.fields:
-            return "sick"
-        if node.fields.get("master_sync_in_progress") == "1":
-            return "syncing"
-        if node.fields.get("master_link_status") == "down":
-            return "no link"
-        # If the whole cluster is down, that is shown once and not for each node. Wait a few polls, because
-        # the nodes do not all report it at the same moment.
-        has_lost_others = self.reference_node.is_ok and node.fail_polls >= _CUT_OFF_POLLS
-        return "cut off" if has_lost_others else "ok"
+        if member.primary_id and (known := self._status.member(member.id)):
+            listed = replace(listed, in_sync=known.in_sync)
+        # Wait a few polls, because the nodes do not all report a change of cluster_state at the same moment.
+        is_cluster_ok = self.reference_node.is_ok and node.fail_polls >= _CUT_OFF_POLLS
+        return node_state(with_answers(listed, node.report, is_cluster_ok=is_cluster_ok))
+
+    @property
+    def findings(self) -> list[Finding] | None:
+        """The latest diagnosis. It is None before the first one, and for a standalone node."""
+        return self._verdict.findings
 
     @property
     def is_standalone(self) -> bool:
@@ -172,7 +183,7 @@ class ClusterMonitor:
     @property
     def all_unreachable(self) -> bool:
         """Whether no node responds, in which case all the collected data is stale."""
-        return all(self.of(member).error for member in self.members)
+        return all(node.error and node.report is None for node in map(self.of, self.members))
 
     @property
     def reference_node(self) -> NodeStatus:
@@ -188,6 +199,22 @@ class ClusterMonitor:
             if merged is not self._observations:
                 merged = self._observations
                 self.events = Timeline().add(merged)
+
+    def _diagnose_loop(self) -> None:
+        pause_s, patient_until_s = 0.0, time.monotonic() + 2 * TIMEOUT_S
+        # Midway between two polls, all reports are of the same round.
+        while not self._has_ended.wait(pause_s + (_POLL_S / 2 - time.monotonic() - pause_s) % _POLL_S):
+            nodes, started_s = list(self._nodes.values()), time.thread_time()
+            is_complete = all(node.report or node.error for node in nodes)
+            if self.is_idle:
+                self._verdict, patient_until_s = Verdict(), time.monotonic() + 2 * TIMEOUT_S
+            elif is_complete or time.monotonic() > patient_until_s:
+                answers = {
+                    node.address: node.report or node.error or f"{show(node.address)} has not answered yet"
+                    for node in nodes
+                }
+                self._verdict.update(assemble(self._status, self.members, answers), time.monotonic())
+            pause_s = (time.thread_time() - started_s) / _VERDICT_SHARE
 
     def _update_members(self, members: list[Member]) -> None:
         with self._lock:
@@ -212,26 +239,54 @@ class ClusterMonitor:
 
     def _poll_safely(self, node: NodeStatus, client: Client) -> None:
         try:
-            self._poll(node, client)
-            node.error = ""
+            own_requests = client.request_count
+            node.report = report = self._read_report(node, client)
+            if ENDED_BY in report.fields or not report.fields:
+                node.error = report.refusal or "BUSY"
+            else:
+                node.requests.update(report.fields, own_requests, time.monotonic())
+                self._poll(node, client, report)
+                node.error = ""
+        except ServerError as error:
+            node.error = error.code
         except (AdminError, OSError, ValueError) as error:
-            node.error = error.code if isinstance(error, ServerError) else str(error)
+            node.error, node.report = str(error), None
         self._choose_reference()
 
-    def _poll(self, node: NodeStatus, client: Client) -> None:
-        texts = client.call_all([("INFO",)] if self.is_standalone else [("INFO",), ("CLUSTER", "INFO")])
-        lines = [line.decode(errors="replace") for text in texts for line in text.splitlines()]
-        fields = parse_fields(lines)
-        node.requests.update(fields, client.request_count, time.monotonic())
+    def _read_report(self, node: NodeStatus, client: Client) -> NodeReport:
+        if self.is_standalone:
+            try:
+                return NodeReport(parse_fields(client.text("INFO").splitlines()))
+            except ServerError as error:
+                return NodeReport(refusal=error.reply)
+        last = node.report or NodeReport()
+        # All nodes' settings are read in the same poll, or a change to all would look like a difference.
+        details_round = int(time.monotonic() / (_POLL_S * _DETAILS_POLLS))
+        with_details = details_round != node.details_round or not last.view
+        # Without an id, any node counts, so the monitor follows a cluster that is founded anew.
+        listed = next((each for each in self._status.members if each.address == node.address), None)
+        member = replace(listed, id="") if listed else MemberStatus("", *node.address)
+        if details_round != self._lines_round:
+            self._lines_round, self._lines = details_round, {}
+        report = read_node(client, member, with_details=with_details and not last.refusal, cache=self._lines)
+        node.details_round = details_round
+        if with_details:
+            return report
+        migrations = running_migrations(client, None) if last.migrations else ()
+        return replace(report, settings=last.settings, migrations=migrations)
+
+    def _poll(self, node: NodeStatus, client: Client, report: NodeReport) -> None:
+        fields = dict(report.fields)
         if fields.get("run_id") != node.fields.get("run_id"):
             node.process = process_of(client, int(fields.get("process_id", 0)))
         node.fields = fields
         node.fail_polls = 0 if node.is_ok else node.fail_polls + 1
         if node.supports_events is not False:
             self._read_events(node, client)
-        if node.address == self._reference and not self.is_standalone:
-            self._update_members(parse_nodes(client.text("CLUSTER", "NODES"), node.address))
-            self.autopilot = _read_autopilot(node, client)
+        if node.address == self._reference and (view := list(report.view)):
+            self._update_members(view)
+            self._status = status = _read_status(node, client, view)
+            self.autopilot = status if status.is_managed else None
         self._on_poll(node, client)
 
     def _read_events(self, node: NodeStatus, client: Client) -> None:
@@ -256,13 +311,19 @@ class ClusterMonitor:
         current choice is kept as long as no other node is better.
         """
 
-        def rank(node: NodeStatus) -> tuple[bool, bool, int, bool, bool]:
+        # Only the coordinator has the whole status of the autopilot.
+        coordinator = next(
+            (each.address for each in self.members if each.id == self._status.coordinator), None
+        )
+
+        def rank(node: NodeStatus) -> tuple[bool, bool, int, bool, bool, bool]:
             return (
                 not node.error,
                 node.is_ok,
                 node.number("cluster_current_epoch"),
                 # Only this node knows which replicas are in sync.
                 node.is_unsharded and node.fields.get("cluster_autopilot_role") == "primary",
+                node.address == coordinator,
                 node.address == self._reference,
             )
 

@@ -1,4 +1,4 @@
-"""The screen of `starling top`: a table of the nodes, with the latest events below it."""
+"""The screen of `starling top`: the findings, a table of the nodes, and the latest events."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from textual.screen import ModalScreen
 from textual.widgets import DataTable, Footer, Static
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.health.findings import Finding
 from starling.tools.admin.monitoring.timeline import ClusterEvent, EventFormatter, describe_event
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.live import actions
@@ -22,6 +22,7 @@ from starling.tools.live.autopilot import AutopilotSummary, summarize
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.live.names import short_names
 from starling.tools.live.rows import NodeRow, rows_of
+from starling.tools.top.findings import FindingsScreen, brief, headline
 from starling.tools.top.table import COLUMNS, Column, columns_for, ordered, short
 
 _REFRESH_S = 0.5
@@ -29,11 +30,10 @@ _EVENT_WIDTH_MIN = 40
 # These styles have a background colour, so that they also stand out on the selected row.
 _BAD = "bold white on red"
 _WARNING = "bold black on yellow"
-_STATE_WIDTH = 9
-"""The width of the node state column. It fits every state, so that the other columns do not shift."""
+_STATE_WIDTH = 11
+"""The width of the node state column. It fits the usual states, so that the others do not shift."""
 _TRANSIENT_STATES = {"PFAIL", "loading", "syncing"}
 _AUTOPILOT_STYLES = {"good": "bold green", "busy": "bold cyan", "warn": _WARNING}
-_WARNINGS_SHOWN = 2
 _DEFAULT_SORT = next(column for column in COLUMNS if column.title == "role")
 _NO_EVENTS = "no events: only Starling nodes record them"
 
@@ -64,6 +64,7 @@ class Top(App[None]):
     CSS = """
     #summary { height: 1; padding: 0 1; }
     #autopilot { height: auto; padding: 0 1; display: none; }
+    #findings { height: auto; padding: 0 1; display: none; text-wrap: nowrap; text-overflow: ellipsis; }
     DataTable { height: auto; max-height: 60%; background: $background; scrollbar-size: 1 1; }
     #events { height: 1fr; padding: 1 1 0 1; }
     """
@@ -73,6 +74,7 @@ class Top(App[None]):
         Binding("w", "ask('wake')", "wake"),
         Binding("k", "ask('kill')", "kill"),
         Binding("a", "ask('toggle_autopilot')", "autopilot"),
+        Binding("d", "details", "details"),
         Binding("s", "sort", "sort"),
         Binding("q", "quit", "quit"),
         Binding("ctrl+c", "quit", show=False, priority=True),
@@ -85,10 +87,12 @@ class Top(App[None]):
         self._columns: tuple[Column, ...] = COLUMNS
         self._sorted_by = _DEFAULT_SORT
         self._autopilot: AutopilotSummary | None = None
+        self._findings: list[Finding] = []
 
     def compose(self) -> ComposeResult:
         yield Static(id="summary")
         yield Static(id="autopilot")
+        yield Static(id="findings")
         yield DataTable(cursor_type="row", cell_padding=0)
         yield Static(id="events")
         yield Footer()
@@ -122,6 +126,7 @@ class Top(App[None]):
             self._show_columns()
         self._show_rows(ordered(rows, self._sorted_by), selected)
         self._show_autopilot(rows)
+        self._show_findings()
         self.screen_stack[0].query_one("#summary", Static).update(_summary(self._monitor, rows), layout=False)
         self._show_events()
 
@@ -136,8 +141,21 @@ class Top(App[None]):
             pane.update(_autopilot_text(summary) if summary else "")
             self.refresh_bindings()
 
+    def _show_findings(self) -> None:
+        if self._findings != (findings := self._monitor.findings or []):
+            self._findings = findings
+            pane = self.screen_stack[0].query_one("#findings", Static)
+            pane.display = bool(findings)
+            pane.update(brief(findings))
+
+    def action_details(self) -> None:
+        """Shows all findings with their remedies."""
+        self.push_screen(FindingsScreen(lambda: self._findings))
+
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool:
-        """Hides the autopilot's key in a cluster that does not manage itself."""
+        """Hides the autopilot's key unless the cluster manages itself, and the details without a cluster."""
+        if action == "details":
+            return not self._monitor.is_standalone
         return (action, parameters) != ("ask", ("toggle_autopilot",)) or self._autopilot is not None
 
     def _show_rows(self, rows: list[NodeRow], selected: str) -> None:
@@ -244,10 +262,6 @@ def _autopilot_text(summary: AutopilotSummary) -> Text:
     text = Text.assemble("autopilot: ", (summary.state, _AUTOPILOT_STYLES[summary.tone]))
     text.append(f"   {summary.activity}\n")
     text.append(Text("   ").join(Text.assemble((f"{label} ", "dim"), fact) for label, fact in summary.facts))
-    for warning in summary.warnings[:_WARNINGS_SHOWN]:
-        text.append(f"\n{warning}", "yellow")
-    if (more := len(summary.warnings) - _WARNINGS_SHOWN) > 0:
-        text.append(f" (and {more} more: see `starling status`)", "dim")
     return text
 
 
@@ -257,15 +271,11 @@ def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:
         return Text("no node answers", _BAD)
     if not fields:
         return Text("querying the nodes ...", "dim")
-    state = fields.get("cluster_state", "")
-    missing = SLOT_COUNT - int(fields.get("cluster_slots_ok", SLOT_COUNT))
     primaries = [row for row in rows if row.primary is None]
     keys = sum(row.keys or 0 for row in primaries)
     return Text.assemble(
-        ("standalone", "bold")
-        if monitor.is_standalone
-        else (f"cluster_state:{state}", "bold green" if state == "ok" else _BAD),
-        (f"   {missing} slot{'s' * (missing != 1)} down" if missing else "", _BAD),
+        ("standalone", "bold") if monitor.is_standalone else headline(monitor.findings),
+        f"   cluster_state:{fields['cluster_state']}" if "cluster_state" in fields else "",
         f"   {len(rows)} node{'s' * (len(rows) != 1)}",
         f"   {short(keys)} key{'s' * (keys != 1)}",
         f"   {short(sum(row.requests or 0 for row in primaries))} req/s",

@@ -22,7 +22,7 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     )
     monkeypatch.setattr(subcommands, "Client", lambda address, access: found.client(address))
     monkeypatch.setattr(reading, "Client", lambda address, access, **_: found.client(address))
-    monkeypatch.setattr(reading, "_RECHECK_S", 0)
+    monkeypatch.setattr(reading, "RECHECK_S", 0)
     return found
 
 

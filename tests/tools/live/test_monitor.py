@@ -24,7 +24,7 @@ def test_entry_node_dies_and_comes_back() -> None:
     with monitored(fake) as monitor:
         assert states(monitor) == {1: "ok", 2: "ok", 3: "ok", 4: "ok"}
         fake.nodes[1].is_down = True
-        until("a silent node", lambda: states(monitor)[1] == "silent")
+        until("a silent node", lambda: states(monitor)[1] == "no answer")
         fake.nodes[1].flags.add("fail")
         until("a failed node", lambda: states(monitor) == {1: "FAIL", 2: "ok", 3: "ok", 4: "ok"})
         fake.nodes[1].flags.clear()
@@ -66,6 +66,8 @@ def test_hanging_node_does_not_block_the_others(fake) -> None:
     monitor = ClusterMonitor((HOST, 1), connect)
     try:
         until("the first polls", lambda: states(monitor) == {1: "ok", 2: "ok", 3: ""})
+        until("a verdict", lambda: monitor.findings)
+        assert monitor.findings[0].text == f"{HOST}:3 has not answered yet"
         requests = len(fake.sent("INFO"))
         until("more polls", lambda: len(fake.sent("INFO")) > requests + 4)
     finally:
@@ -78,7 +80,7 @@ def test_idle_monitor_does_not_poll(fake) -> None:
     skips: Counter[int] = Counter()
 
     class Idle:
-        """A true value that counts the polls that each node's thread skips because of it."""
+        """A true value that counts the rounds that the polling and diagnosing threads skip."""
 
         def __bool__(self) -> bool:
             skips[threading.get_ident()] += 1
@@ -86,7 +88,7 @@ def test_idle_monitor_does_not_poll(fake) -> None:
 
     with monitored(fake) as monitor:
         monitor.is_idle = Idle()
-        until("each thread to skip a poll", lambda: len(skips) == 3)
+        until("each thread to skip a poll", lambda: len(skips) == 4)
         requests, due = len(fake.log), max(skips.values()) + 2
         until("each thread to skip two more", lambda: min(skips.values()) >= due)
         assert len(fake.log) == requests

@@ -19,7 +19,7 @@ def test_rows_have_metrics_only_for_responding_nodes() -> None:
         fake.nodes[1].is_down = True
         until("the error", lambda: bool(monitor.of(member_at(monitor, 1)).error))
         row = next(row for row in rows_of(monitor) if row.node[1] == 1)
-        assert (row.state, row.slots, row.keys, row.requests) == ("silent", 5461, None, None)
+        assert (row.state, row.slots, row.keys, row.requests) == ("no answer", 5461, None, None)
 
 
 def test_addresses_are_sorted_numerically() -> None:

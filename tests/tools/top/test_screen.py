@@ -59,6 +59,29 @@ async def wait_for_screen(pilot: Pilot[None], condition: Callable[[], bool]) -> 
     await asyncio.to_thread(until, "the screen to change", lambda: pilot.app.call_from_thread(holds))
 
 
+def test_a_finding_is_listed_with_its_remedy_until_it_is_gone(fake) -> None:
+    async def use(top: Top, pilot: Pilot[None]) -> None:
+        summary, pane = (top.query_one(name, Static) for name in ("#summary", "#findings"))
+        fake.nodes[3].is_down = True
+        fake.nodes[3].flags.add("fail")
+        await wait_for_screen(
+            pilot, lambda: "critical no-successor: 127.0.0.1:3 is down" in str(pane.render())
+        )
+        assert str(summary.render()).startswith("needs an operator")
+        await pilot.press("d")
+        details = str(top.screen.query_one(Static).render())
+        assert all(
+            text in details for text in ("Do: Start 127.0.0.1:3", "starling fix", "This loses all keys")
+        )
+        await pilot.press("escape")
+        assert len(top.screen_stack) == 1
+        fake.nodes[3].is_down = False
+        fake.nodes[3].flags.clear()
+        await wait_for_screen(pilot, lambda: not pane.display and str(summary.render()).startswith("healthy"))
+
+    run(fake, use)
+
+
 def test_screen_shows_nodes_summary_and_events() -> None:
     fake = four_nodes()
     fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
@@ -80,7 +103,7 @@ def test_screen_shows_nodes_summary_and_events() -> None:
         await wait_for_screen(pilot, lambda: "127.0.0.1:3 is FAIL" in str(events.render()))
         assert top.query_one(DataTable).virtual_size.width <= 80
         fake.nodes[3].is_down = True
-        await wait_for_screen(pilot, lambda: "silent" in lines(top)[3])
+        await wait_for_screen(pilot, lambda: "no answer" in lines(top)[3])
         await pilot.press("q")
         assert not top.is_running
 
@@ -103,12 +126,15 @@ def test_nothing_is_shown_about_nodes_before_they_respond(kept: str) -> None:
     fake = four_nodes()
     if kept:
         fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand" for port in fake.nodes}
-    may_answer = threading.Event()
+    may_answer, own_thread = threading.Event(), threading.current_thread()
 
     class Waiting(FakeClient):
-        def call_all(self, requests: Sequence[Sequence[Arg]]) -> list[Any]:
-            may_answer.wait()
-            return super().call_all(requests)
+        def pipeline(self, requests: Sequence[Sequence[Arg]], **options: Any) -> list[Any]:
+            if (
+                threading.current_thread() is not own_thread
+            ):  # The monitor reads the member list before it polls.
+                may_answer.wait()
+            return super().pipeline(requests, **options)
 
     async def drive() -> None:
         monitor = ClusterMonitor((HOST, 1), partial(Waiting, fake))
@@ -188,8 +214,9 @@ def test_a_self_managing_cluster_shows_its_autopilot_which_a_key_pauses_and_resu
             "autopilot: waiting   needs 5 more nodes",
             "shape 4 shards with 1 replica (now 3 shards)   coordinator 2   spares 5   drained 4, 6   "
             "zones a (3), b (3)",
-            "[b]zone a[/b] has two primaries",
         ]
+        findings = top.query_one("#findings", Static)
+        await wait_for_screen(pilot, lambda: "[b]zone a[/b] has two primaries" in str(findings.render()))
         assert ports(top) == list("142356")
         assert "replica of 1, draining" in lines(top)[1]
         assert [line.split()[1:3] for line in lines(top)[-2:]] == [["ok", "spare"], ["ok", "drained"]]

@@ -14,6 +14,7 @@ from starling.tools.admin.client import Access, AdminError, Client, key_count
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
 from starling.tools.admin.health.findings import Severity
+from starling.tools.admin.health.node_state import node_state
 from starling.tools.admin.health.output import labelled, status_rows
 from starling.tools.admin.health.reading import ask_members, read_findings
 from starling.tools.admin.nodes.slot_usage import measured_bytes
@@ -28,7 +29,6 @@ _STATES = {
     "no-coordinator": "no coordinator",
     "paused": "paused: nothing changes until `starling resume`",
 }
-_LINKS = {"down": "no link", "syncing": "syncing"}
 
 
 def read_overview(client: Client, access: Access, *, with_sizes: bool = True) -> AutopilotStatus:
@@ -157,21 +157,8 @@ def _rows(status: AutopilotStatus) -> Iterator[tuple[str, ...]]:
     yield from (_row("-", member) for member in sorted(by_primary[""], key=_is_drained))
 
 
-def _state(member: MemberStatus) -> str:
-    if member.health in ("fail", "pfail"):
-        return member.health.upper()
-    if member.answers is False:
-        return "no answer"
-    if member.failover_blocked:
-        return f"blocked ({member.failover_blocked})"
-    if member.sickness:
-        return "sick"
-    is_behind = member.health == "loading" or member.in_sync is False
-    return _LINKS.get(member.link) or ("syncing" if is_behind else "ok")
-
-
 def _row(shard: str, member: MemberStatus) -> tuple[str, ...]:
-    states = [_state(member)]
+    states = [node_state(member)]
     if member.leaving:
         states.append("drained" if _is_drained(member) else "draining")
     is_primary = member.role == "primary"

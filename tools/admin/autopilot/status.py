@@ -38,9 +38,9 @@ class MemberStatus:
     Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
     says that the member is drained, by its id or, where that is known, by its ordinal.
 
-    The last five fields are set only in a ClusterReport, from the member's own answers. `link` is up, syncing
+    The last six fields are set only in a ClusterReport, from the member's own answers. `link` is up, syncing
     or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness` says
-    why it is sick.
+    why it is sick. `condition` is loading, cut off, or the code of the error with which it answers.
     """
 
     id: str = ""
@@ -63,6 +63,7 @@ class MemberStatus:
     failover_blocked: str = ""
     sickness: str = ""
     version: str = ""
+    condition: str = ""
 
     @property
     def address(self) -> Address:

@@ -18,14 +18,14 @@ from starling.tools.admin.health.reports import ClusterReport, NodeReport, statu
 from starling.tools.admin.migration.migrations import Dialect, running_migrations
 from starling.tools.admin.nodes.busy import read_busy
 from starling.tools.admin.nodes.sickness import ENDED_BY, SICKNESS
-from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, parse_nodes, read_view
+from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, LineCache, parse_nodes, read_view
 from starling.tools.admin.settings.state import read_settings
 
 _T = TypeVar("_T")
 _THREADS_MAX = 32
 _TIMEOUT_S = 5.0
 _FLAGGED_TIMEOUT_S = 1.0
-_RECHECK_S = 3.0
+RECHECK_S = 3.0
 """A replica retries every second, so the error of a failover or a corrected setting passes in this time."""
 _POLL_S = 0.5
 _REQUESTS = ("CLUSTER", "MYID"), ("CLUSTER", "NODES"), ("INFO",), ("CLUSTER", "INFO")
@@ -35,7 +35,7 @@ def read_findings(
     client: Client, access: Access, *, allows_redis: bool = False
 ) -> tuple[ClusterReport, list[Finding]]:
     """Returns a report with its findings, after the momentary ones have had time to pass."""
-    end_s = clock_s() + _RECHECK_S
+    end_s = clock_s() + RECHECK_S
     while True:
         report = read_report(client, access, allows_redis=allows_redis)
         findings = diagnose(report)
@@ -84,8 +84,12 @@ def ask_members(
     )
 
 
-def read_node(client: Client, member: MemberStatus, *, with_details: bool = True) -> NodeReport:
-    """Raises AdminError if the member is not there. The details are its settings and migrations."""
+def read_node(
+    client: Client, member: MemberStatus, *, with_details: bool = True, cache: LineCache | None = None
+) -> NodeReport:
+    """Raises AdminError if the member is not there; without an id, any node will do. The details are its
+    settings and migrations.
+    """
     try:
         own_id, listed, *texts = client.pipeline(_REQUESTS)
     except ServerError as error:  # It has refused our login.
@@ -93,8 +97,15 @@ def read_node(client: Client, member: MemberStatus, *, with_details: bool = True
     if any(isinstance(each, ServerError) and each.code == "BUSY" for each in (own_id, listed, *texts)):
         busy = read_busy(client)
         return NodeReport({SICKNESS: busy.sickness, ENDED_BY: busy.ended_by})
-    view = parse_nodes(listed.decode(errors="replace"), client.address) if isinstance(listed, bytes) else []
-    if (isinstance(own_id, bytes) and own_id != member.id.encode()) or (view and view[0].id != member.id):
+    view = (
+        parse_nodes(listed.decode(errors="replace"), client.address, cache)
+        if isinstance(listed, bytes)
+        else []
+    )
+    found_id = (
+        view[0].id if view else own_id.decode(errors="replace") if isinstance(own_id, bytes) else member.id
+    )
+    if member.id not in ("", found_id):
         raise AdminError(f"{show(client.address)} now has a different node id")
     text = b"\n".join(each for each in texts if isinstance(each, bytes))
     fields = parse_fields(text.decode(errors="replace").splitlines())

@@ -84,9 +84,9 @@ class ClusterReport:
         self, status: AutopilotStatus, nodes: Mapping[str, NodeReport], silent: Mapping[str, str]
     ) -> None:
         self.nodes, self.silent = nodes, silent
-        self.status = replace(
-            status, members=tuple(_with_answers(each, nodes.get(each.id)) for each in status.members)
-        )
+        is_ok = any(each.is_ok for each in nodes.values())
+        answered = (with_answers(each, nodes.get(each.id), is_cluster_ok=is_ok) for each in status.members)
+        self.status = replace(status, members=tuple(answered))
         self.best = nodes[max(nodes, key=self._rank)] if nodes else NodeReport()
         self.view = self.best.view
         lines = {each.id: each for each in self.view}
@@ -155,15 +155,22 @@ def _as_listed(member: MemberStatus, line: Member) -> MemberStatus:
     )
 
 
-def _with_answers(member: MemberStatus, node: NodeReport | None) -> MemberStatus:
-    if node is None or not node.fields:
-        return replace(member, answers=node is not None)
+def with_answers(member: MemberStatus, node: NodeReport | None, *, is_cluster_ok: bool) -> MemberStatus:
+    """A node with cluster_state:fail counts as cut off only if `is_cluster_ok`."""
+    if node is None:
+        return replace(member, answers=False)
+    is_cut_off = is_cluster_ok and node.fields.get("cluster_state") == "fail"
     fields = node.fields
     is_syncing = node.is_loading or fields.get("master_sync_in_progress") == "1"
     link = fields.get("master_link_status", "")
     return replace(
         member,
         answers=True,
+        condition="loading"
+        if node.is_loading
+        else "cut off"
+        if is_cut_off
+        else node.refusal.partition(" ")[0],
         zone=member.zone or fields.get("availability_zone", ""),
         link="syncing" if link and is_syncing else link,
         failover_blocked=fields.get("cluster_failover_blocked", ""),

@@ -10,7 +10,6 @@ on("autopilot", autopilot => {
   const state = byId("autopilot-state");
   [state.className, state.textContent] = [autopilot.tone, autopilot.state];
   byId("activity").textContent = autopilot.activity;
-  byId("warnings").replaceChildren(...autopilot.warnings.map(text => html("li", {}, text)));
   byId("facts").replaceChildren(
     ...autopilot.facts.flatMap(([label, text]) => [html("dt", {}, label), html("dd", {}, text)]),
   );

@@ -9,47 +9,30 @@ import "./migrations.js";
 import "./ring.js";
 import "./unsharded.js";
 import { byId, bytes, count, html, noun, short, timeOf } from "./dom.js";
-import { isHealthy, isServing } from "./health.js";
-import { SLOTS, slotsIn } from "./layout.js";
-import { on } from "./stream.js";
+import { headline } from "./findings.js";
+import { now, on } from "./stream.js";
 
 const state = byId("state");
 let cluster = null;
 let isConnected = true;
 
-function listed(nodes) {
-  const names = nodes
-    .slice(0, 3)
-    .map(node => `${node.name} (${node.state})`)
-    .join(", ");
-  return nodes.length > 3 ? `${names} and ${nodes.length - 3} more` : names;
-}
-
-/** Returns the tone and text of the header. The nodes report cluster_state:ok until they agree on a failure. */
+/** Returns the tone and text of the header. */
 function summary() {
   if (!isConnected) return ["bad", "No connection to the dashboard: is it still running?"];
   if (!cluster?.nodes.some(node => node.state)) return ["warn", "Waiting for the nodes to respond"];
   if (cluster.state === "silent") return ["bad", "No node answers"];
-  const unhealthy = cluster.nodes.filter(node => !isHealthy(node));
   if (cluster.is_standalone) {
     const [{ state }] = cluster.nodes;
     return state === "ok" ? ["good", "The standalone node is ok"] : ["warn", `The standalone node: ${state}`];
   }
-  if (cluster.state !== "ok") return ["bad", `The cluster is down${unhealthy.length ? `: ${listed(unhealthy)}` : ""}`];
-  const lost = cluster.nodes.filter(node => node.slots.length && !isServing(node));
-  const served = cluster.nodes.filter(isServing).flatMap(node => node.slots);
-  const unserved = SLOTS - slotsIn(served);
-  if (unserved > 0) {
-    const text = `${count(unserved, "slot")} without a live primary`;
-    return ["bad", lost.length ? `${text}: ${listed(lost)}` : text];
-  }
-  return unhealthy.length ? ["warn", `All slots are served, but check ${listed(unhealthy)}`] : ["good", "The cluster is ok"];
+  return headline(now("findings"));
 }
 
 function showState() {
   [state.className, state.textContent] = summary();
 }
 
+on("findings", showState);
 on("connected", value => {
   isConnected = value;
   showState();

@@ -42,10 +42,9 @@ function nodeRow(node, { ports = [], in_sync = null, maxmemory = 0 } = {}, figur
   );
 }
 
-function acknowledgement({ databases, write_acks, lacks_replicas }) {
-  if (!databases) return ["bad", "no primary answers"];
-  if (lacks_replicas) return ["bad", "writes are refused: too few replicas are in sync"];
-  return ["", write_acks ? `writes need ${count(write_acks, "in-sync replica")}` : "replication is asynchronous"];
+function acknowledgement({ databases, write_acks }) {
+  if (!databases) return "";
+  return write_acks ? `writes need ${count(write_acks, "in-sync replica")}` : "replication is asynchronous";
 }
 
 function draw() {
@@ -54,7 +53,7 @@ function draw() {
   document.body.classList.add("unsharded");
   const nodes = now("cluster").nodes.map(node => nodeRow(node, tables.nodes[node.id], now("figures")?.[node.id]));
   fill(byId("members"), [headings(HEADINGS), ...nodes]);
-  [byId("write-acks").className, byId("write-acks").textContent] = acknowledgement(tables);
+  byId("write-acks").textContent = acknowledgement(tables);
   const used = (tables.databases ?? []).map(row => html("tr", {}, ...row.map(each => cell(each.toLocaleString("en")))));
   fill(byId("databases"), used.length ? [headings(["database", "keys", "with a TTL"]), ...used] : []);
   byId("no-databases").textContent = used.length ? "" : tables.databases ? "all are empty" : "unknown";
