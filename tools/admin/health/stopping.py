@@ -15,6 +15,8 @@ from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity, worst
 from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, replicas_needed, voter_ids, write_acks
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
+from starling.tools.admin.health.slots import SLOTS_UNASSIGNED
+from starling.tools.admin.health.writes import is_out_of_memory
 from starling.tools.admin.settings.state import DIRECTIVE
 
 _LISTED_MAX = 4
@@ -79,6 +81,12 @@ NO_SUCCESSOR = Kind(
     "No replica of the node is ready to take over",
     "Start or repair a replica, and wait until it is in sync",
 )
+SMALL_SUCCESSOR = Kind(
+    "stop-successor-too-small",
+    Severity.ERROR,
+    "A replica that may take over has a lower `maxmemory`, which its data already exceeds",
+    "Give it the primary's `maxmemory`",
+)
 NO_MAJORITY = Kind(
     "stop-no-majority",
     Severity.ERROR,
@@ -131,7 +139,10 @@ def missing_facts(report: ClusterReport) -> list[Finding]:
     if report.status.state == "founding" or not report.owners:
         return [NO_CLUSTER.found([], f"{report.entry} is not a member of a working cluster yet")]
     if missing := SLOT_COUNT - sum(each.slots for each in report.owners):
-        return [NO_CLUSTER.found([], f"{report.entry} knows no owner for {counted(missing, 'slot')}")]
+        text = f"{report.entry} knows no owner for {counted(missing, 'slot')}"
+        if report.status.is_managed or sum(len(each.slots) for each in report.view) in (0, SLOT_COUNT):
+            return [NO_CLUSTER.found([], text)]
+        return [SLOTS_UNASSIGNED.found([], text, command=f"starling fix {report.entry}")]
     return []
 
 
@@ -167,6 +178,7 @@ class _Stop:
         elif not self._fitness.why_not_up(self._shard[0]):
             if self._member.slots:
                 yield from self._succession()
+                yield from self._small_successors()
                 yield from self._handover()
             yield from self._replicas_left()
         yield from self._majority()
@@ -230,6 +242,8 @@ class _Stop:
         # A failover is the cure for a sick primary.
         if reason := (fitness.why_not_up if primary is self._member else fitness.why_not_well)(primary):
             return reason
+        if is_out_of_memory(node):
+            return "has reached its maxmemory"
         if "import_stage" in node.fields:
             return "refuses writes until `starling import` has finished"
         needed, directive = replicas_needed([node])
@@ -275,6 +289,18 @@ class _Stop:
         else:
             yield ONLY_COPY.found([member], text, self._add_replicas(1))
 
+    def _small_successors(self) -> Iterator[Finding]:
+        """A replica ignores its limit until it is promoted, and elections ignore it too."""
+        own_bytes = self._node.number("maxmemory")
+        for replica in self._shard[1:]:
+            node = self._report.of(replica)
+            used_bytes = node.number("used_memory") - node.number("mem_not_counted_for_evict")
+            is_small = 0 < node.number("maxmemory") < min(used_bytes, own_bytes or used_bytes)
+            if is_small and self._fitness.why_not_successor(replica) != NO_FAILOVER:
+                text = f"{replica.name} exceeds its maxmemory, so it would evict keys or refuse writes"
+                command = _config_set(replica, f"maxmemory {own_bytes}")
+                yield SMALL_SUCCESSOR.found([replica], text, command=command)
+
     def _handover(self) -> Iterator[Finding]:
         member, node = self._member, self._node
         if "failover" in self._modes or not self._modes or not self._shard[1:]:
@@ -305,8 +331,8 @@ class _Stop:
         if left >= needed:
             return
         text = (
-            f"Without {member.name}, its shard would have {counted(left, 'replica')} in sync, and {directive} "
-            f"needs {needed}. It would refuse writes until that node is back"
+            f"Without {member.name}, its shard would have {counted(left, 'replica')} in sync, and "
+            f"{directive} needs {needed}. It would refuse writes until that node is back"
         )
         # Beyond this number, the autopilot waits for cluster-replace-after-ms.
         urgent = min(self._status.shape.replicas, max(1, write_acks(report.of(primary))))

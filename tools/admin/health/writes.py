@@ -64,7 +64,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         node = report.of(primary)
         if primary.health == "ok" and not primary.failover_blocked and node.fields.get("role") != "slave":
             yield from _shortage(report, primary, reserve)
-        if _is_out_of_memory(node):
+        if is_out_of_memory(node):
             text = f"{primary.name} refuses writes with OOM: it has reached maxmemory, and can evict no key"
             yield OUT_OF_MEMORY.found(
                 [primary], text, command=f"starling config set {report.entry} maxmemory SIZE"
@@ -166,7 +166,7 @@ def _additions(report: ClusterReport, primary: MemberStatus, needed: int) -> lis
     return [Remedy("Start a new node with the same config file, which the autopilot then adds as a replica")]
 
 
-def _is_out_of_memory(node: NodeReport) -> bool:
+def is_out_of_memory(node: NodeReport) -> bool:
     policy = node.fields.get("maxmemory_policy", "")
     has_ttls = any(name.startswith("db") and ",expires=0," not in text for name, text in node.fields.items())
     can_evict = policy.startswith("allkeys") or (policy.startswith("volatile") and has_ttls)

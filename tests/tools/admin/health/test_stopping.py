@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from starling.cluster.server.memory_accounting import Allocated
 from starling.tools.admin.health import reading
 from tests.cluster.node.autopilot.managed import KEYS, Managed
 from tests.cluster.node.autopilot.test_unsharded import stable
@@ -220,6 +221,29 @@ def test_a_replica_that_may_not_fail_over_is_no_successor(operate, setting):
     config_set(shard.replicas, *setting.split())
     operator.follow(operator.never(shard.primary, "stop-failover-off"))
     operator.stop_for_good(shard.primary)
+
+
+def test_the_data_must_fit_into_the_successor_and_the_primary(operate):
+    shard, operator = operate(Shard(**HANDS_OVER))
+    for host in (shard.primary, shard.replica):
+        host.world.allocated = lambda force=False: Allocated(0, 1 << 30)
+    config_set([shard.primary], "maxmemory", "1")
+    shard.run(200)
+    assert is_error(shard.primary.call("RPUSH", KEY, "more"), b"OOM")
+    shard.run(200)
+    operator.not_now(shard.replica, "stop-shard-unwritable", "maxmemory")
+    config_set([shard.primary], "maxmemory", "0")
+    config_set([shard.replica], "maxmemory", "1", "maxmemory-policy", "allkeys-lru")
+    operator.follow(operator.not_now(shard.primary, "stop-successor-too-small"))
+    operator.stop_for_good(shard.primary)
+
+
+def test_unassigned_slots_end_the_wait(operate):
+    shard, operator = operate(Shard(**HANDS_OVER))
+    for host in shard.hosts:
+        host.call("CLUSTER", "DELSLOTS", "1")
+    operator.follow(operator.never(shard.replica, "slots-unassigned"))
+    operator.stop_for_good(shard.replica)
 
 
 def test_a_sick_replica_is_no_successor(operate):
