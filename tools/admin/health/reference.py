@@ -34,8 +34,8 @@ as an error instead of a critical finding.
 _STOPS = """
 ## Before a stop
 
-Only [`status --can-stop`](operations.md#whether-a-node-can-stop) shows these. An error is a no for now, and a
-critical finding is a no that also ends `--wait`. A warning comes with a yes, and says what the stop costs.
+Only [`status --can-stop`](operations.md#whether-a-node-can-stop) shows these. An error is a no that may pass,
+and a critical finding is a no that also ends `--wait`. A warning comes with a yes, and gives its cost.
 
 | code | severity | meaning | remedy |
 |---|---|---|---|

@@ -1,7 +1,7 @@
 """Whether a clean stop of one node, even for good, would lose no data and leave every slot writable.
 
-A CRITICAL finding is a no that waiting cannot change, and an ERROR is a no for now. A WARNING says what a
-permitted stop costs, such as a pause that ends by itself.
+A CRITICAL finding is a no that waiting cannot change, and an ERROR is a no that may pass. A WARNING says
+what a permitted stop costs, such as a pause that ends by itself.
 """
 
 from __future__ import annotations
@@ -430,7 +430,7 @@ class _Stop:
         if self._fitness.is_unsharded:
             return [self._add_replicas(2)]
         command = f"starling config set {self._report.entry} cluster-write-acks 0"
-        action = "Turn write acks off for now, so that a primary may vote for its successor"
+        action = "Turn write acks off for the stop, so that a primary may vote for its successor"
         loss = "the latest writes if a primary crashes meanwhile"
         return [Remedy("Grow the cluster to three shards"), Remedy(action, command, loss)]
 

@@ -137,7 +137,7 @@ def test_bad_options_are_refused(line: str, error: str, capsys: pytest.CaptureFi
 
 
 def test_ctrl_c_says_that_the_cluster_carries_on(monkeypatch, capsys) -> None:
-    def interrupted(_control: Control) -> None:
+    def interrupted(_control: Control, **_options: object) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(Control, "wait_stable", interrupted)
