@@ -19,7 +19,7 @@ from starling.tools.admin.client import Access, Address, AdminError, ServerError
 from starling.tools.admin.urls import is_url, parse_url
 from starling.tools.output import print_error
 
-ADDRESS_PARAMETERS = ("where", "node", "nodes", "to", "source", "weight", "primary_id")
+ADDRESS_PARAMETERS = ("where", "node", "can_stop", "nodes", "to", "source", "weight", "primary_id")
 """The subcommands' parameters that take HOST:PORT, and therefore a URL."""
 _LISTED_NODE = re.compile(r"[^,]*://[^/]*@[^,]*|[^,]+")
 """One entry of a comma-separated list. A URL's password may contain commas."""
