@@ -19,9 +19,8 @@ from starling.tools.admin.autopilot.control import NODE_TIMEOUT_S, Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
 from starling.tools.admin.autopilot.status import AutopilotStatus
 from starling.tools.admin.client import Access, Address, AdminError, Client, parse_address, show
-from starling.tools.admin.health.diagnosis import diagnose
-from starling.tools.admin.health.findings import Severity
 from starling.tools.admin.health.reading import read_report
+from starling.tools.admin.health.waiting import Faults
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.output import print_error, say
 
@@ -82,12 +81,6 @@ def _first_problem(access: Access, address: Address) -> str:
         for problem in read_overview(client, access, with_sizes=False).problems:
             return f"needs an operator: {problem.text}; `starling status {show(address)}` says what to do"
     return ""
-
-
-def _first_fault(access: Access, client: Client) -> str:
-    """The autopilot stays stable until a death is noticed, and through faults that it cannot mend."""
-    findings = diagnose(read_report(client, access))
-    return next((each.text for each in findings if each.severity >= Severity.ERROR), "")
 
 
 def _final_status(control: Control, access: Access) -> AutopilotStatus:
@@ -157,7 +150,7 @@ def status(
         _print_status(found, as_json=as_json)
         raise typer.Exit(NEEDS_OPERATOR if check and found.problems else 0)
     with _control(where, access, timeout, as_json, may_be_starting=True) as control:
-        control.wait_stable(fault=partial(_first_fault, access))
+        control.wait_stable(fault=Faults(access).first)
         if not as_json:
             _print_status(_final_status(control, access), as_json=False)
 

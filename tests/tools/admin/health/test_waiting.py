@@ -1,0 +1,30 @@
+"""`starling status --wait` must end although the tool cannot ask every member."""
+
+import pytest
+
+from starling.tools.sim.nodes.cluster import PORT
+from tests.support.managed import stable_cluster
+from tests.tools.admin.autopilot.test_subcommands import FIRST
+
+pytestmark = pytest.mark.slow
+
+
+def test_behind_a_forwarded_port(starling):
+    cluster = stable_cluster(3)
+    network = cluster.network
+    network.streams["10.0.0.1", 9999] = network.streams["10.0.0.1", PORT]
+    network.reject(["10.0.9.1"], ["10.0.0.2", "10.0.0.3"])
+    assert "no-answer" in starling(cluster, "status 10.0.0.1:9999 --wait --timeout 1", code=0).out
+
+
+def test_without_a_route_to_one_member(starling):
+    cluster = stable_cluster(3)
+    cluster.network.reject(["10.0.9.1"], ["10.0.0.2"])
+    starling(cluster, f"status {FIRST} --wait --timeout 1", code=1)
+    starling(cluster, f"status {FIRST} --wait --timeout 5", code=0)
+
+
+def test_as_a_user_who_may_only_read_the_status(starling):
+    cluster = stable_cluster(3)
+    starling(cluster, f"call {FIRST} ACL SETUSER ci on >p +cluster|autopilot", code=0)
+    starling(cluster, f"status {FIRST} --wait --timeout 1 --user ci --password p", code=0)
