@@ -7,6 +7,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+from starling.tools.admin.health.nodes import NODE_FAILED
 from starling.tools.play.actions import ACTIONS
 from starling.tools.play.api import Description, Load, Playing, State
 from tests.e2e.test_dashboard import a_node, fed
@@ -58,7 +59,9 @@ def page_data(*, scenes: int, scene: Playing | None = None, doing: str = "") -> 
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (1400, 900), (1400, 1000), (1920, 900)])
 def test_gossip_and_fault_controls_are_visible(width: int, height: int) -> None:
     with fed(viewport={"width": width, "height": height}) as (feed, page):
-        feed.publish(page_data(scenes=5))
+        feed.publish(page_data(scenes=5) | {"findings": [NODE_FAILED.found((), "a node").as_json()] * 5})
+        expect(page.locator("#findings")).to_be_visible()
+        expect(page.locator("#play")).to_be_visible()
         expect(page.get_by_role("heading", name="Gossip")).to_be_in_viewport(ratio=1)
         page.get_by_text("Manual faults").click()
         expect(page.locator(".tools").get_by_role("button", name="Heal")).to_be_in_viewport(ratio=1)
