@@ -64,7 +64,11 @@ def _is_stranded(report: ClusterReport, primary: MemberStatus) -> bool:
     if not report.is_down(primary):
         # A node that stalls often restarts its probe timeouts, and so may never flag the others.
         accusers = {key for key, node in report.nodes.items() if primary.id in node.unanswered}
-        reached.append(voters - report.of(primary).suspects - accusers)
+        own = report.of(primary)
+        # Relayed acks keep a primary from being replaced, but do not confirm that it may serve.
+        relayed = {key for key, node in report.nodes.items() if primary.id in node.indirect_ids}
+        unconfirmed = relayed | own.indirect_ids if own.view and not own.is_ok else set()
+        reached.append(voters - own.suspects - accusers - unconfirmed)
     return bool(reached) and 2 * max(map(len, reached)) <= len(voters)
 
 

@@ -90,3 +90,18 @@ def test_a_primary_that_has_not_noticed_that_it_is_cut_off(starling):
     operator.sees("partitioned", at(shard.primary))
     shard.network.heal()
     operator.sees_gone("partitioned")
+
+
+def test_a_primary_that_reaches_a_needed_voter_only_through_others(starling):
+    cluster = Unsharded(5, cluster_replicas="4", cluster_write_acks="1")
+    primary = cluster.primary
+    distant, helper, *dead = (each for each in cluster.hosts if each is not primary)
+    operator = Operator(starling, cluster, helper)
+    cluster.network.cut([primary.host], [distant.host])
+    for host in dead:
+        host.crash()
+    cluster.simulation.run_for(2 * TIMEOUT_MS)
+    assert "CLUSTERDOWN" in str(primary.call("SET", "k", "x"))
+    operator.sees("partitioned", at(primary))
+    cluster.network.heal()
+    operator.sees_gone("partitioned")
