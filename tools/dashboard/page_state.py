@@ -102,7 +102,8 @@ class PageState:
                     "id": row.id,
                     "address": show(row.node),
                     "name": names[row.id],
-                    "state": row.state,
+                    # The feed keeps the values that it had in release 1.1.
+                    "state": row.state.replace("no answer", "silent").partition(" (")[0],
                     "primary": members[row.id].primary_id,
                     "beside": self._beside(members[row.id], members),
                     "zone": row.zone,

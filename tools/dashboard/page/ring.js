@@ -85,7 +85,7 @@ function drawBands(cluster) {
 
 /** Returns the word below a node's name: its problem, or else its part in a self-managing cluster. */
 function captionOf(node) {
-  if (node.state && node.state !== "ok") return node.state.split(" (")[0];
+  if (node.state && node.state !== "ok") return node.state;
   if (node.is_drained) return node.is_spare ? "drained" : "draining";
   return node.is_spare ? "spare" : "";
 }
