@@ -24,8 +24,8 @@ _WEIGHTS = {
 }  # fmt: skip
 KINDS = tuple(_WEIGHTS)
 _SELF_MANAGING = ("pause-autopilot", "drain", "scale")
-_SILENT = ("partition", "reject", "one-way-reject", "cut-link", "blocked-port", "sick-disk")
-"""The faults that a node can notice only after a timeout, while it goes on answering the tool."""
+_SILENT = ("partition", "reject", "one-way-reject", "cut-link", "blocked-port", "sick-disk", "maxmemory")
+"""The faults that a node can notice only after a timeout or a write, while it goes on answering the tool."""
 _FOREVER_MS = 10**9
 _DOWNTIMES_MS = (10, 200, 1500, 3000)
 _DELIVERY_MS = 10

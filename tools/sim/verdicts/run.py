@@ -151,7 +151,7 @@ class _History:
             harm = outage or f"{len(lost)} writes are lost, such as {min(lost)}"
             raise NotRecovered(f"wrong yes: after the stop of {name}, {harm}")
         else:
-            self._count(f"{'outage' if outage else 'loss'} after a yes, with a new network or disk fault")
+            self._count(f"{'outage' if outage else 'loss'} after a yes, with a fault too new to notice")
 
     def _count(self, event: str) -> None:
         self._state.hits[event] += 1
