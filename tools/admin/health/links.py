@@ -90,10 +90,13 @@ def link_fault(report: ClusterReport, primary: MemberStatus, replica: MemberStat
     if not _serves_replicas(report, primary, replica):
         return None
     links = _listed_links(report.of(primary))
-    if replica.link in ("up", "syncing") and (silent_s := _silent_s(report, primary, replica)) >= _SILENCE_S:
+    is_preparing = any(each["state"].startswith(("wait_", "send_")) for each in links)
+    limit_s: float = _SILENCE_S
+    if is_preparing and replica.link == "syncing":  # A snapshot pauses for a huge key or a slower replica.
+        limit_s = max(limit_s, 1.5 * node.node_timeout_s)
+    if replica.link in ("up", "syncing") and (silent_s := _silent_s(report, primary, replica)) >= limit_s:
         text = f"its link to the client port of {primary.name} has been silent for {silent_s} s"
         return Cause(text, is_blocked=True)
-    is_preparing = any(each["state"].startswith(("wait_", "send_")) for each in links)
     if cause is None and replica.link == "down" and not is_preparing:  # Redis never reports the cause.
         return Cause("see its log, and check masterauth and the network")
     return cause

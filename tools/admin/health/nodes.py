@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
-from starling.tools.admin.health.reports import ClusterReport
-from starling.tools.admin.health.sick_remedies import disk_remedies, script_remedies
+from starling.tools.admin.health.reports import ClusterReport, NodeReport
+from starling.tools.admin.health.sick_remedies import disk_remedies, disk_repair, script_remedies
 from starling.tools.admin.nodes.sickness import ENDED_BY
 
 SICK_PRIMARY = Kind(
@@ -102,9 +102,22 @@ def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]
         )
     if member.sickness:
         yield _sick(report, member)
+    elif "cluster_node_health" not in node.fields:
+        yield from _misconf(member, node)
     if reason := node.fields.get("tls_reload_error", "").rstrip("."):
         yield CERTIFICATE_REFUSED.found(
             [member], f"{member.name} keeps its previous TLS certificate: {reason}"
+        )
+
+
+def _misconf(member: MemberStatus, node: NodeReport) -> Iterator[Finding]:
+    """Redis does not report its health, so this applies its conditions for MISCONF."""
+    stops_writes = bool(node.directive("save")) and node.directive("stop-writes-on-bgsave-error") == "yes"
+    needs_save = stops_writes and node.fields.get("rdb_last_bgsave_status") == "err"
+    if needs_save or (node.number("aof_enabled") and node.fields.get("aof_last_write_status") == "err"):
+        cause = "its last save has failed" if needs_save else "the AOF cannot be written"
+        yield (SICK_PRIMARY if member.slots else SICK_NODE).found(
+            [member], f"{member.name} is sick: {cause}", disk_repair(member, needs_save=needs_save)
         )
 
 

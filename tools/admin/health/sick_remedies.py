@@ -39,11 +39,14 @@ def disk_remedies(
     if healthy := [each for each in synced if not each.sickness]:
         action = "Hand over to a healthy replica, unless cluster-sick-failover does so first"
         yield Remedy(action, f"starling failover {show(healthy[0].address)}")
-    if health == "save-failed":
-        yield Remedy("Repair its disk or free some space, and save again", _on(primary, "BGSAVE"))
-    else:
-        yield Remedy("Repair its disk or free some space; the node then recovers by itself")
+    yield disk_repair(primary, needs_save=health == "save-failed")
     yield from _first_aid(primary, node, health)
+
+
+def disk_repair(member: MemberStatus, *, needs_save: bool) -> Remedy:
+    if needs_save:
+        return Remedy("Repair its disk or free some space, and save again", _on(member, "BGSAVE"))
+    return Remedy("Repair its disk or free some space; the node then recovers by itself")
 
 
 def _first_aid(primary: MemberStatus, node: NodeReport, health: str) -> Iterator[Remedy]:

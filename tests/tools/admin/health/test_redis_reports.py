@@ -1,0 +1,58 @@
+"""Diagnoses the INFO fields of Redis, which reports neither its health nor why a sync has failed."""
+
+import pytest
+
+from starling.tools.admin.health.diagnosis import diagnose
+from starling.tools.admin.health.reports import ClusterReport, NodeReport, status_from_view
+from starling.tools.admin.nodes.topology import parse_nodes
+from starling.tools.admin.settings.state import DIRECTIVE, NodeSettings
+
+LINES = (
+    f"{'a' * 40} 10.0.0.1:7000@17000 {{}}master - 0 0 1 connected 0-16383",
+    f"{'b' * 40} 10.0.0.2:7000@17000 {{}}slave {'a' * 40} 0 0 1 connected",
+)
+SAVES = {"save": "3600 1", "stop-writes-on-bgsave-error": "yes"}
+SAVE_FAILED = {"rdb_last_bgsave_status": "err"}
+
+
+def codes(primary, replica, directives):
+    nodes = {}
+    for index, fields in enumerate([primary, replica]):
+        text = f"{LINES[index].format('myself,')}\n{LINES[1 - index].format('')}\n"
+        view = parse_nodes(text, (f"10.0.0.{index + 1}", 7000))
+        settings = NodeSettings(view[0].id, values={DIRECTIVE: directives})
+        nodes[view[0].id] = NodeReport(fields, view, settings=settings)
+    return [each.kind.code for each in diagnose(ClusterReport(status_from_view(view), nodes, {}))]
+
+
+@pytest.mark.parametrize(
+    ("fields", "directives", "is_sick"),
+    [
+        (SAVE_FAILED, SAVES, True),
+        (SAVE_FAILED, SAVES | {"save": ""}, False),
+        (SAVE_FAILED, SAVES | {"stop-writes-on-bgsave-error": "no"}, False),
+        ({"rdb_last_bgsave_status": "ok"}, SAVES, False),
+        ({"aof_enabled": "1", "aof_last_write_status": "err"}, {}, True),
+        ({"aof_enabled": "0", "aof_last_write_status": "err"}, {}, False),
+    ],
+)
+def test_a_node_that_replies_misconf_is_sick(fields, directives, is_sick):
+    assert codes(fields, fields, directives) == (["sick-primary", "sick-node"] if is_sick else [])
+
+
+@pytest.mark.parametrize(
+    ("state", "silent_s", "code"),
+    [
+        ("wait_bgsave", "7", "replica-syncing"),
+        ("wait_bgsave", "25", "replication-blocked"),
+        ("online", "7", "replication-blocked"),
+    ],
+)
+def test_a_pause_in_a_full_sync_is_no_firewall(state, silent_s, code):
+    primary = {"connected_slaves": "1", "slave0": f"ip=10.0.0.2,port=7000,state={state},offset=0,lag=0"}
+    replica = {
+        "master_link_status": "down",
+        "master_sync_in_progress": "1",
+        "master_sync_last_io_seconds_ago": silent_s,
+    }
+    assert codes(primary, replica, {}) == [code]
