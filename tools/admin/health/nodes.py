@@ -67,7 +67,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         elif member.health == "fail" or not all(member.address):
             yield _failed(report, member)
         elif member.id in report.silent:
-            yield NO_ANSWER.found([member], report.silent[member.id])
+            text = report.silent[member.id]
+            yield NO_ANSWER.found([member], text, *_maxclients_remedies(report, text))
 
 
 def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
@@ -82,6 +83,9 @@ def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
 
 
 def _failed(report: ClusterReport, member: MemberStatus) -> Finding:
+    if report.status.is_managed and member.role == "spare":  # It may also be drained, or a replaced primary.
+        action = "Start the node again if it is still needed; otherwise the autopilot removes it"
+        return NODE_FAILED.found([member], f"the node {member.name} has failed", Remedy(action))
     text = f"the {'replica' if member.primary else 'primary'} {member.name} has failed"
     if report.status.is_managed or member.slots:
         return NODE_FAILED.found([member], text)
@@ -95,7 +99,8 @@ def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]
     if node.refusal:
         is_login = node.refusal.startswith(("NOAUTH", "WRONGPASS", "NOPERM"))
         cause = ", because its users or passwords differ" if is_login else ""
-        yield ACCESS_DENIED.found([member], f"{title} cannot be checked{cause}: {node.refusal.rstrip('.')}")
+        text = f"{title} cannot be checked{cause}: {node.refusal.rstrip('.')}"
+        yield ACCESS_DENIED.found([member], text, *_maxclients_remedies(report, text))
     if node.is_loading:
         yield (PRIMARY_LOADING if member.slots else NODE_LOADING).found(
             [member], f"{title} is loading its data"
@@ -108,6 +113,15 @@ def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]
         yield CERTIFICATE_REFUSED.found(
             [member], f"{member.name} keeps its previous TLS certificate: {reason}"
         )
+
+
+def _maxclients_remedies(report: ClusterReport, error: str) -> Iterator[Remedy]:
+    """A shared value travels on the cluster bus, so it reaches a node that accepts no connection."""
+    if "max number of clients" not in error:
+        return
+    is_starling = "starling_version" in report.best.fields
+    command = f"starling config set {report.entry} maxclients COUNT" if is_starling else ""
+    yield Remedy("It rejects new clients: close idle connections, or raise maxclients", command)
 
 
 def _misconf(member: MemberStatus, node: NodeReport) -> Iterator[Finding]:

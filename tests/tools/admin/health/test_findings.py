@@ -247,3 +247,21 @@ def test_a_warning_of_the_autopilot(starling):
     operator.sees("autopilot-warning", "2 of 3 primaries")
     cluster.hosts[0].call("CONFIG", "SET", "availability-zone", "c")
     operator.sees_gone("autopilot-warning")
+
+
+def test_a_stopped_spare_is_not_called_a_primary(starling):
+    cluster = stable_cluster(7, 1)
+    spare = spare_of(cluster)
+    operator = Operator(starling, cluster, next(each for each in cluster.hosts if each is not spare))
+    spare.crash()
+    cluster.simulation.run_for(2 * TIMEOUT_MS)
+    finding = operator.sees("node-failed", f"the node {at(spare)} has failed")
+    assert "autopilot removes it" in finding["remedies"][0]["action"]
+
+
+def test_maxclients_is_raised_through_another_node(starling):
+    cluster = Unsharded()
+    operator, admin = Operator(starling, cluster, cluster.replica), cluster.client(cluster.primary.host)
+    admin.call("CONFIG", "SET", "maxclients", "1")
+    operator.follows(operator.sees("no-answer", "max number of clients"), COUNT="500")
+    operator.sees_gone("no-answer")
