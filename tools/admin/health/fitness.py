@@ -6,8 +6,6 @@ member has not reported counts against it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import key_count
 from starling.tools.admin.health.reports import ClusterReport, NodeReport
@@ -44,7 +42,7 @@ class Fitness:
         return "is flagged as failing" if member.id in self._suspects else ""
 
     def why_not_well(self, member: MemberStatus) -> str:
-        if self._report.of(member).fields.get("cluster_config_save_status") == "err":
+        if not (member.sickness or self._report.of(member).can_save_votes):
             return "cannot write its nodes.conf"
         return self.why_not_up(member) or (member.sickness and f"is sick: {member.sickness}")
 
@@ -63,10 +61,7 @@ class Fitness:
         """Release 1.1 lists its replicas only by address, so all the linked ones must be recent."""
         primary = self.by_id[replica.primary]
         node = self._report.of(primary)
-        lines = (node.fields.get(f"slave{index}", "") for index in range(node.number("connected_slaves")))
-        recent = sum(
-            "state=online" in each and int(each.rpartition("lag=")[2]) <= _LAG_MAX_S for each in lines
-        )
+        recent = sum(each["state"] == "online" and int(each["lag"]) <= _LAG_MAX_S for each in node.links)
         linked = sum(each.link == "up" for each in self._report.replicas(primary))
         return recent >= linked and replica.in_sync is not False
 
@@ -106,7 +101,7 @@ class Fitness:
     def unreached_voters(self, member: MemberStatus) -> dict[str, str]:
         """Likewise for the voters whose votes would not arrive at `member`."""
         node = self._report.of(member)
-        ids = node.suspects.union(node.fields.get("cluster_indirect_ids", "").split()) & self.voter_ids
+        ids = (node.suspects | node.indirect_ids) & self.voter_ids
         return {
             each: f"{member.name} cannot reach {self.by_id[each].name} on the cluster bus"
             for each in sorted(ids & self.by_id.keys())
@@ -124,17 +119,3 @@ class Fitness:
 def voter_ids(node: NodeReport) -> set[str]:
     listed = node.fields.get("cluster_voter_ids")
     return {each.id for each in node.view if each.slots} if listed is None else {*listed.split()}
-
-
-def replicas_needed(nodes: Iterable[NodeReport]) -> tuple[int, str]:
-    """Returns the most replicas that one of the nodes needs for a write, and the directive that says so."""
-    found = [(0, "")]
-    for node in nodes:
-        found.append((write_acks(node), "cluster-write-acks"))
-        if node.directive("min-replicas-max-lag") != "0":
-            found.append((int(node.directive("min-replicas-to-write") or 0), "min-replicas-to-write"))
-    return max(found)
-
-
-def write_acks(node: NodeReport) -> int:
-    return int(node.directive("cluster-write-acks") or 0)

@@ -58,6 +58,16 @@ class NodeReport:
         return int(self.directive("cluster-node-timeout") or _NODE_TIMEOUT_MS) / 1000
 
     @property
+    def write_acks(self) -> int:
+        return self.number("write_acks") or int(self.directive("cluster-write-acks") or 0)
+
+    @property
+    def links(self) -> list[dict[str, str]]:
+        """The fields of each replica that INFO lists."""
+        lines = (self.fields.get(f"slave{index}") for index in range(self.number("connected_slaves")))
+        return [dict(pair.partition("=")[::2] for pair in line.split(",")) for line in lines if line]
+
+    @property
     def indirect_ids(self) -> set[str]:
         """The members that answer this node's probes only through others."""
         return {*self.fields.get("cluster_indirect_ids", "").split()}

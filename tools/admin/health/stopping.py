@@ -13,10 +13,10 @@ from starling.tools.admin.client import key_count
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity, worst
-from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, replicas_needed, voter_ids, write_acks
+from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, voter_ids
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
 from starling.tools.admin.health.slots import SLOTS_UNASSIGNED
-from starling.tools.admin.health.writes import is_out_of_memory
+from starling.tools.admin.health.writes import is_out_of_memory, required_replicas
 from starling.tools.admin.settings.state import DIRECTIVE
 
 _LISTED_MAX = 4
@@ -246,7 +246,7 @@ class _Stop:
             return "has reached its maxmemory"
         if "import_stage" in node.fields:
             return "refuses writes until `starling import` has finished"
-        needed, directive = replicas_needed([node])
+        needed, directive = required_replicas(node)
         if (
             node.fields.get("write_acks_status") == "noreplicas"
             or len(fitness.synced_replicas(primary)) < needed
@@ -310,7 +310,7 @@ class _Stop:
         if self._votes_for_successor():
             text += ", and an election needs its vote. The cluster would be down without it"
             yield NEEDS_HANDOVER.found([member], text, command=command)
-        elif not write_acks(node) and ("now" in self._modes or node.directive("shutdown-timeout") == "0"):
+        elif not node.write_acks and ("now" in self._modes or node.directive("shutdown-timeout") == "0"):
             text += ", and does not wait for its replicas either. Its last writes would be lost"
             yield NEEDS_HANDOVER.found([member], text, command=command)
         else:
@@ -320,7 +320,8 @@ class _Stop:
     def _replicas_left(self) -> Iterator[Finding]:
         report, fitness, member = self._report, self._fitness, self._member
         primary, *replicas = self._shard
-        needed, directive = replicas_needed(map(report.of, replicas if member.slots else [primary]))
+        next_primaries = map(report.of, replicas if member.slots else [primary])
+        needed, directive = max(map(required_replicas, next_primaries), default=(0, ""))
         others = [each for each in replicas if each is not member]
         unfit = {
             each: why
@@ -335,7 +336,7 @@ class _Stop:
             f"{directive} needs {needed}. It would refuse writes until that node is back"
         )
         # Beyond this number, the autopilot waits for cluster-replace-after-ms.
-        urgent = min(self._status.shape.replicas, max(1, write_acks(report.of(primary))))
+        urgent = min(self._status.shape.replicas, max(1, report.of(primary).write_acks))
         # A shape with more replicas needs no pause, so there we wait until the shard is complete.
         takes_spare = self._is_repaired and self._status.shape.replicas <= needed <= urgent
         remedies = [self._add_replicas(needed + 1)]
@@ -362,7 +363,7 @@ class _Stop:
     def _votes_for_successor(self) -> bool:
         """With one or two shards, a hand-over needs the primary's own vote, which write acks rule out."""
         is_needed = len(self._fitness.voter_ids) <= 2 and not self._fitness.is_unsharded
-        return is_needed and self._member.slots > 0 and not write_acks(self._node)
+        return is_needed and self._member.slots > 0 and not self._node.write_acks
 
     def _majority(self) -> Iterator[Finding]:
         fitness, member = self._fitness, self._member
