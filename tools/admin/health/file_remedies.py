@@ -7,17 +7,29 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.client import parse_address
 from starling.tools.admin.health.findings import Remedy
-from starling.tools.admin.settings.state import USER, FileEntry, FileStatus, is_secret
+from starling.tools.admin.settings.state import (
+    DIRECTIVE,
+    USER,
+    FileEntry,
+    FileStatus,
+    NodeSettings,
+    is_secret,
+)
 
 SHAPE_FLAGS = {"cluster-shards": "--shards", "cluster-replicas": "--replicas"}
 SECRET = '"${SECRET:?}"'
 _RESET_PERMISSIONS = "resetkeys resetchannels clearselectors"
+_DATA_PATHS = "dir", "dbfilename", "appenddirname", "appendfilename", "cluster-config-file"
+_RESTART_LOSSES = {
+    **dict.fromkeys(_DATA_PATHS, "what a node has stored, unless you move its files while it is stopped"),
+    "replicaof": "a node's keys if it then replicates a server that lacks them",
+}
 
 
 def quoted(*args: str) -> str:
@@ -34,13 +46,34 @@ def on_each(nodes: Iterable[str], command: str) -> str:
     return " && ".join(f"redis-cli -h {quoted(host)} -p {port} {command}" for host, port in addresses)
 
 
+def loss_from(name: str, old: str | None, new: str | None) -> str:
+    """Returns the data that this change of a directive gives up, if any."""
+    match name, new or "":
+        case _ if old == new:
+            return ""
+        case "maxmemory", limit if int(limit) and not 0 < int(old or 0) <= int(limit):
+            return "the keys beyond that limit, or makes writes fail if the policy evicts none"
+        case "maxmemory-policy", policy if policy != "noeviction":
+            return "the keys that this policy evicts at maxmemory"
+        case ("appendonly", "no") | ("save", ""):
+            return "what is not saved in another way, once all copies restart"
+    return _RESTART_LOSSES.get(name, "")
+
+
+def deletion(name: str, nodes: Iterable[NodeSettings]) -> str:
+    """Returns the action of a remedy that deletes a user."""
+    if any(each.values.get(DIRECTIVE, {}).get("masteruser") == name for each in nodes):
+        return "Replicas may log in as it, so first change masteruser and masterauth. Then delete the user"
+    return "Delete the user, which locks out its clients"
+
+
 @dataclass
 class FileDrift:
     """One difference, with the files of the nodes that have it, by address."""
 
     entry: FileEntry
     nodes: dict[str, FileStatus]
-    is_everywhere: bool
+    all_nodes: Sequence[NodeSettings]
     files_agree: bool
     """Whether the other nodes' files have this value too."""
     is_managed: bool
@@ -49,23 +82,32 @@ class FileDrift:
     def _first(self) -> str:
         return quoted(min(self.nodes))
 
+    @property
+    def _is_cluster(self) -> bool:
+        """`starling call` and `starling status` refuse a plain server."""
+        return all(each.values.get(DIRECTIVE, {}).get("cluster-enabled") != "no" for each in self.all_nodes)
+
     def _locally(self, command: str) -> str:
-        if self.is_everywhere:
+        if len(self.nodes) == len(self.all_nodes) and self._is_cluster:
             return f"starling call {self._first} {command}"
         return on_each(sorted(self.nodes), command)
 
     def apply(self) -> Remedy:
         """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
-        action, command = self._apply_user() if self.entry.kind == USER else self._apply_directive()
-        if self.entry.shared and not self.files_agree:
+        entry = self.entry
+        action, command = self._apply_user() if entry.kind == USER else self._apply_directive()
+        if entry.shared and not self.files_agree:
             action += ". That affects all nodes, so make their files agree first"
-        return Remedy(action, command)
+        loss = "" if entry.kind == USER else loss_from(entry.name, entry.in_force, entry.configured)
+        return Remedy(action, command, loss)
 
     def _apply_directive(self) -> tuple[str, str]:
         entry, option = self.entry, DIRECTIVES.get(self.entry.name)
         name, value = quoted(entry.name), quoted(entry.configured or "")
         action = "Return to the default" if entry.source == "default" else "Apply the configured value"
         if option is None or option.immutable or option.protected:
+            if not self._is_cluster:
+                return "Restart the server", ""
             check = f"starling status {self._first} --can-stop {self._first} --wait"
             return "Restart these nodes one at a time, each once it can be stopped", check
         is_size = name in SHAPE_FLAGS and (name, entry.configured) != ("cluster-shards", "0")
@@ -92,18 +134,27 @@ class FileDrift:
         entry, name = self.entry, quoted(self.entry.name)
         if entry.configured is None:
             shared = f"starling acl deluser {self._first} {'-- ' * name.startswith('-')}{name}"
-            return "Delete the user", shared if entry.shared else self._locally(f"ACL DELUSER {name}")
+            command = shared if entry.shared else self._locally(f"ACL DELUSER {name}")
+            return deletion(entry.name, self.all_nodes), command
         rules = entry.configured.split(" ")
         action = "Apply the configured rules"
         if "nopass" in rules and "nopass" not in (entry.in_force or "").split(" "):
             action += ", which need no password"
-        if not entry.shared and all(each.acl_file for each in self.nodes.values()):
+        if not entry.shared and all(map(self._can_load, self.nodes.values())):
             return f"{action}, with the rest of the ACL file", self._locally("ACL LOAD")
         args, note = setuser_args(entry.configured, [entry.in_force])
         action += note
         if entry.shared:
             return action, f"starling acl setuser {self._first} {name} {args}"
         return action, self._locally(f"ACL SETUSER {name} {args}")
+
+    def _can_load(self, files: FileStatus) -> bool:
+        """ACL LOAD also undoes commands: it deletes their users, and can remove the password of `default`."""
+        others = (each for each in files.differences if each != self.entry)
+        return bool(files.acl_file) and not any(
+            each.name in ("default", "requirepass", "aclfile") or (each.kind == USER and not each.edited)
+            for each in others
+        )
 
     def keep(self) -> Remedy:
         """Makes the configuration match what is in force."""

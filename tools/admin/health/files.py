@@ -97,7 +97,7 @@ def _drifts(
     for entry, where in groups.items():
         kind, name = key = entry[:2]
         values = {configured[key].get(each.node, each.values.get(kind, {}).get(name)) for each in nodes}
-        yield FileDrift(entry, where, len(where) == len(nodes), len(values) == 1, is_managed)
+        yield FileDrift(entry, where, nodes, len(values) == 1, is_managed)
 
 
 def _kind(drift: FileDrift) -> Kind:
@@ -125,8 +125,7 @@ def _finding(drift: FileDrift, *, in_full: bool) -> Finding:
     where = some_nodes([*drift.nodes], in_full=in_full)
     text = f"{title(entry.kind, entry.name)} is {in_force} on {where}, but {other}"
     # The likelier intention comes first: that of an edit if there is one, and otherwise that of the command.
-    prefers_files = entry.edited or kind is USER_NOT_IN_FILES
-    remedies = (drift.apply(), drift.keep()) if prefers_files else (drift.keep(), drift.apply())
+    remedies = (drift.apply(), drift.keep()) if entry.edited else (drift.keep(), drift.apply())
     return Finding(kind, tuple(drift.nodes), text, remedies)
 
 

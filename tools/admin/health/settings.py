@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.common.units import counted
-from starling.tools.admin.health.file_remedies import SECRET, quoted, setuser_args
+from starling.tools.admin.health.file_remedies import SECRET, deletion, loss_from, quoted, setuser_args
 from starling.tools.admin.health.files import file_findings
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.reports import ClusterReport
@@ -107,8 +107,12 @@ def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> Iterator[F
             values = describe(kind, name, by_node, secrets, in_full=in_full)
             [(usual, _)] = Counter(by_node.values()).most_common(1)
             odd = tuple(node for node, value in by_node.items() if value != usual)
-            remedy = _set_everywhere(SETTINGS_DIFFER.remedy, nodes, kind, name, usual)
-            yield Finding(SETTINGS_DIFFER, odd, f"{title(kind, name)} differs{effect}: {values}", (remedy,))
+            # Clients may depend on a user that only their primary has, so deleting it comes last.
+            choices = [usual] if usual or kind != USER else [by_node[odd[0]], None]
+            remedies = tuple(
+                _set_everywhere(SETTINGS_DIFFER.remedy, nodes, kind, name, each) for each in choices
+            )
+            yield Finding(SETTINGS_DIFFER, odd, f"{title(kind, name)} differs{effect}: {values}", remedies)
     for each, where in _grouped((node, each) for node in nodes for each in node.shared.deviations):
         if each.state in _DEVIATIONS:
             found, words = _DEVIATIONS[each.state]
@@ -154,7 +158,7 @@ def _set_everywhere(
         return Remedy(f"{action}: delete the library, or load it from $FILE", command)
     if kind == USER:
         if value is None:
-            return Remedy(example, f"starling acl deluser {target}")
+            return Remedy(deletion(name, nodes), f"starling acl deluser {target}")
         args, note = setuser_args(
             value, [each.values[USER].get(name) for each in nodes if USER in each.values]
         )
@@ -163,4 +167,5 @@ def _set_everywhere(
         return Remedy(f"{action} in their config files, and restart them one at a time")
     if is_secret(name):
         return Remedy(f"{action}, after you put it in $SECRET", f"starling config set {target} {SECRET}")
-    return Remedy(example, f"starling config set {target} {quoted(value or '')}")
+    loss = max(loss_from(name, each.values.get(kind, {}).get(name, value), value) for each in nodes)
+    return Remedy(example, f"starling config set {target} {quoted(value or '')}", loss)

@@ -7,6 +7,8 @@ from hashlib import sha256
 import pytest
 
 from starling.tools.admin.health.file_remedies import quoted
+from starling.tools.admin.health.files import file_findings
+from starling.tools.admin.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings
 from tests.cluster.node.shared.cluster import Sharing
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.support.process import output_of
@@ -170,7 +172,7 @@ def test_nodes_without_files_are_quiet(starling):
 def test_drift_between_nodes_ends_with_its_command(console, monkeypatch):
     tool = console("timeout 70", APP)
     cluster, odd = tool.cluster, tool.cluster.hosts[1]
-    for request in ("CONFIG SET timeout 80", "ACL SETUSER app +set", "ACL SETUSER other on"):
+    for request in ("CONFIG SET timeout 80", "ACL SETUSER app +set"):
         cluster.do(request, odd)
         tool.cure("settings-differ")
     tool.run("call {} CONFIG SET timeout 80")
@@ -240,3 +242,44 @@ def test_first_aid_for_full_disks_lasts_and_is_reported_until_it_is_undone(
 def test_a_shell_passes_on_quoted_values_unchanged():
     args = ["", "it's $HOME *", "a\tb"]
     assert output_of("bash", "-c", f"printf '%s|' {quoted(*args)}").split("|")[:-1] == args
+
+
+def test_applying_one_users_edit_keeps_the_password_and_the_other_users(console):
+    tool = console(acl=[APP])
+    tool.run("call {} CONFIG SET requirepass C")
+    tool.run("call {} ACL SETUSER other on >D")
+    tool.cluster.edit("user app ", "on >B", ACL)
+    findings = json.loads(tool.run("status {} --json"))["findings"]
+    tool.follow(next(each for each in findings if each["text"].startswith("user app"))["remedies"][0])
+    assert [tool.cluster.valid(name)[0] for name in ("app", "default", "other")] == ["B", "C", "D"]
+
+
+def test_the_first_remedies_keep_a_user_that_a_command_has_added(console):
+    tool = console(acl=[APP])
+    tool.cluster.do("ACL SETUSER other on >B", tool.cluster.hosts[0])
+    for code in ("settings-differ", "user-not-in-files"):
+        keep, delete = tool.findings()[code]["remedies"]
+        assert "locks out" in delete["action"]
+        tool.follow(keep)
+    assert (tool.findings(), tool.cluster.valid("other")) == ({}, ["B"] * 3)
+    tool.cluster.edit("user admin ", None, ACL)
+    assert "first change masteruser" in tool.findings()["user-not-in-files"]["remedies"][0]["action"]
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "loses"),
+    [
+        ("maxmemory", "0", "100", True),
+        ("maxmemory", "200", "100", True),
+        ("maxmemory", "100", "200", False),
+        ("maxmemory", "100", "0", False),
+        ("appendonly", "yes", "no", True),
+        ("dir", "/a", "/b", True),
+    ],
+)
+def test_a_remedy_for_a_plain_server_needs_no_cluster_and_states_its_loss(name, old, new, loses):
+    files = FileStatus("", CONF, "", 0, 0, (FileEntry(DIRECTIVE, name, new, old, "file", 1, 0),))
+    [finding] = file_findings([NodeSettings("a:1", {DIRECTIVE: {"cluster-enabled": "no"}}, files=files)])
+    remedy = finding.remedies[0]
+    assert remedy.command == ("" if name == "dir" else f"redis-cli -h a -p 1 CONFIG SET {name} {new}")
+    assert bool(remedy.may_lose) == loses
