@@ -17,7 +17,9 @@ from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, voter_ids
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
 from starling.tools.admin.health.slots import SLOTS_UNASSIGNED
 from starling.tools.admin.health.writes import is_out_of_memory, required_replicas
-from starling.tools.admin.settings.state import DIRECTIVE
+from starling.tools.admin.settings.differing import differing
+from starling.tools.admin.settings.state import DIRECTIVE, USER
+from starling.tools.admin.settings.values import printable
 
 _LISTED_MAX = 4
 
@@ -111,6 +113,12 @@ ELECTION_PAUSE = Kind(
     "The primary would not hand over on SIGTERM, so clients would wait for an election",
     "Stop it with `SHUTDOWN FAILOVER`, or make it hand over on SIGTERM",
 )
+USERS_DIFFER = Kind(
+    "stop-users-differ",
+    Severity.WARNING,
+    "A replica has other users or passwords than the node, so it may refuse clients after it takes over",
+    "Unless you are rolling that change out, give all nodes the same users",
+)
 SPARE_PAUSE = Kind(
     "stop-waits-for-spare",
     Severity.WARNING,
@@ -168,8 +176,8 @@ class _Stop:
         self._modes = (self._node.directive("shutdown-on-sigterm") or "").split()
 
     def findings(self) -> Iterator[Finding]:
-        if differing := self._differing():
-            yield CHANGING.found(differing, f"The roles or voters differ in the view of {names(differing)}")
+        if others := self._differing():
+            yield CHANGING.found(others, f"The roles or voters differ in the view of {names(others)}")
             return
         yield from self._changes()
         yield from self._unwritable_shards()
@@ -180,6 +188,7 @@ class _Stop:
                 yield from self._succession()
                 yield from self._small_successors()
                 yield from self._handover()
+                yield from self._other_users()
             yield from self._replicas_left()
         yield from self._majority()
 
@@ -300,6 +309,17 @@ class _Stop:
                 text = f"{replica.name} exceeds its maxmemory, so it would evict keys or refuse writes"
                 command = _config_set(replica, f"maxmemory {own_bytes}")
                 yield SMALL_SUCCESSOR.found([replica], text, command=command)
+
+    def _other_users(self) -> Iterator[Finding]:
+        """This only warns, since a rolling restart that changes a user passes through this state."""
+        settings = [found for each in self._shard if (found := self._report.of(each).settings)]
+        if users := [
+            printable(name)
+            for name, by_node in differing(USER, settings).items()
+            if by_node.get(self._member.name)
+        ]:
+            text = f"The successor of {self._member.name} may refuse these users: {_listed(users)}"
+            yield USERS_DIFFER.found(self._shard, text, command=f"starling config diff {self._report.entry}")
 
     def _handover(self) -> Iterator[Finding]:
         member, node = self._member, self._node

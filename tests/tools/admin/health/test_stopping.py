@@ -433,3 +433,12 @@ def test_status_waits_for_a_member_that_has_just_died(starling):
     replica.crash()
     assert at(replica) in starling(cluster, f"status {at(primary)} --wait --timeout 0.3", code=1).err
     starling(cluster, f"status {at(primary)} {WAIT}", replica.start, code=0)
+
+
+def test_a_yes_warns_of_a_user_that_the_successor_lacks(operate):
+    shard, operator = operate(Shard(**HANDS_OVER))
+    shard.primary.call("ACL", "SETUSER", "app", "on", ">secret")
+    assert operator.ask(shard.primary)["stop-users-differ"]["text"].endswith(": app")
+    assert operator.answer["can_stop"]
+    shard.replica.call("ACL", "SETUSER", "app", "on", ">secret")
+    assert operator.ask(shard.primary) == {}
