@@ -144,14 +144,14 @@ class _History:
         self._stopped.append(machine)
         self._changes.stop(machine)
         outage = writers.outage_after(_PROMISE_MS if is_foreseeable else _ALARM_MS)
-        lost = set() if outage else writers.missing() - lost_before
+        lost = writers.missing() - lost_before
         if not (outage or lost):
             state.hits["writes checked after a stop"] += len(writers.acknowledged() - lost_before)
         elif is_foreseeable:
             harm = outage or f"{len(lost)} writes are lost, such as {min(lost)}"
             raise NotRecovered(f"wrong yes: after the stop of {name}, {harm}")
         else:
-            self._count(f"{'outage' if outage else 'loss'} after a yes, with a fault too new to notice")
+            self._count(f"{'loss' if lost else 'outage'} after a yes, with a fault too new to notice")
 
     def _count(self, event: str) -> None:
         self._state.hits[event] += 1
