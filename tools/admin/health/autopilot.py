@@ -23,7 +23,7 @@ AUTOPILOT_WAITING = Kind(
     "autopilot-waiting",
     Severity.WARNING,
     "The cluster lacks its shape or a coordinator, and the autopilot cannot act now",
-    "Start any nodes that are missing; the autopilot continues by itself",
+    "If the reason names missing nodes, start them. Otherwise wait: the autopilot continues by itself",
 )
 AUTOPILOT_WARNING = Kind(
     "autopilot-warning",
