@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
-from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
+from starling.tools.admin.health.reports import ClusterReport, names
 from starling.tools.admin.nodes.link_errors import Cause, explain_link
 
 REPLICA_REFUSED = Kind(
@@ -89,7 +89,7 @@ def link_fault(report: ClusterReport, primary: MemberStatus, replica: MemberStat
         return cause
     if not _serves_replicas(report, primary, replica):
         return None
-    links = _listed_links(report.of(primary))
+    links = report.of(primary).links
     is_preparing = any(each["state"].startswith(("wait_", "send_")) for each in links)
     limit_s: float = _SILENCE_S
     if is_preparing and replica.link == "syncing":  # A snapshot pauses for a huge key or a slower replica.
@@ -115,14 +115,9 @@ def _serves_replicas(report: ClusterReport, primary: MemberStatus, replica: Memb
     return primary.health == "ok" and primary.id not in node.suspects and lasted_s > 1.5 * node.node_timeout_s
 
 
-def _listed_links(primary: NodeReport) -> list[dict[str, str]]:
-    lines = (primary.fields.get(f"slave{index}") for index in range(primary.number("connected_slaves")))
-    return [dict(pair.partition("=")[::2] for pair in line.split(",")) for line in lines if line]
-
-
 def _silent_s(report: ClusterReport, primary: MemberStatus, replica: MemberStatus) -> int:
     """Returns for how long the primary has had no ack, or else the replica has missed its pings."""
-    node, links = report.of(replica), _listed_links(report.of(primary))
+    node, links = report.of(replica), report.of(primary).links
     if replica.link == "syncing":  # So is a replica that has heard on the bus that it lacks writes.
         return 0 if node.is_loading or replica.sickness else node.number("master_sync_last_io_seconds_ago")
     idle_s = node.number("master_last_io_seconds_ago")

@@ -86,7 +86,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 
 def required_replicas(node: NodeReport) -> tuple[int, str]:
     """Returns how many replicas this node needs to accept writes as a primary, and the directive."""
-    acks = node.number("write_acks") or int(node.directive("cluster-write-acks") or 0)
+    acks = node.write_acks
     # Without CONFIG, INFO shows only that at least one replica is needed.
     good = int(node.directive("min-replicas-to-write") or 1) if "min_slaves_good_slaves" in node.fields else 0
     return (acks, "cluster-write-acks") if acks >= good else (good, "min-replicas-to-write")
