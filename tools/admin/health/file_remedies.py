@@ -67,6 +67,20 @@ def deletion(name: str, nodes: Iterable[NodeSettings]) -> str:
     return "Delete the user, which locks out its clients"
 
 
+def needs_no_password(rules: str | None) -> bool:
+    return "nopass" in _passwords(rules)
+
+
+def login_warning(kind: str, name: str, nodes: Iterable[NodeSettings]) -> str:
+    """Returns a sentence to append if a change of this entry can lock replicas out."""
+    if kind == USER or name == "requirepass":
+        users = {each.values.get(DIRECTIVE, {}).get("masteruser") or "default" for each in nodes}
+        is_login = (name if kind == USER else "default") in users
+    else:
+        is_login = name in ("masteruser", "masterauth")
+    return ". Replicas cannot reconnect unless masterauth fits their user and it may sync" * is_login
+
+
 @dataclass
 class FileDrift:
     """One difference, with the files of the nodes that have it, by address."""
@@ -96,6 +110,8 @@ class FileDrift:
         """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
         entry = self.entry
         action, command = self._apply_user() if entry.kind == USER else self._apply_directive()
+        if entry.configured is not None:
+            action += login_warning(entry.kind, entry.name, self.all_nodes)
         if entry.shared and not self.files_agree:
             action += ". That affects all nodes, so make their files agree first"
         loss = "" if entry.kind == USER else loss_from(entry.name, entry.in_force, entry.configured)
@@ -136,12 +152,11 @@ class FileDrift:
             shared = f"starling acl deluser {self._first} {'-- ' * name.startswith('-')}{name}"
             command = shared if entry.shared else self._locally(f"ACL DELUSER {name}")
             return deletion(entry.name, self.all_nodes), command
-        rules = entry.configured.split(" ")
         action = "Apply the configured rules"
-        if "nopass" in rules and "nopass" not in (entry.in_force or "").split(" "):
+        if needs_no_password(entry.configured) and not needs_no_password(entry.in_force):
             action += ", which need no password"
         if not entry.shared and all(map(self._can_load, self.nodes.values())):
-            return f"{action}, with the rest of the ACL file", self._locally("ACL LOAD")
+            return action, self._locally("ACL LOAD")
         args, note = setuser_args(entry.configured, [entry.in_force])
         action += note
         if entry.shared:
@@ -149,11 +164,10 @@ class FileDrift:
         return action, self._locally(f"ACL SETUSER {name} {args}")
 
     def _can_load(self, files: FileStatus) -> bool:
-        """ACL LOAD also undoes commands: it deletes their users, and can remove the password of `default`."""
+        """ACL LOAD replaces all users, so it is only advised if it changes no other one."""
         others = (each for each in files.differences if each != self.entry)
         return bool(files.acl_file) and not any(
-            each.name in ("default", "requirepass", "aclfile") or (each.kind == USER and not each.edited)
-            for each in others
+            each.name in ("requirepass", "aclfile") or each.kind == USER for each in others
         )
 
     def keep(self) -> Remedy:

@@ -8,7 +8,15 @@ from dataclasses import replace
 
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.common.units import counted
-from starling.tools.admin.health.file_remedies import SECRET, deletion, loss_from, quoted, setuser_args
+from starling.tools.admin.health.file_remedies import (
+    SECRET,
+    deletion,
+    login_warning,
+    loss_from,
+    needs_no_password,
+    quoted,
+    setuser_args,
+)
 from starling.tools.admin.health.files import file_findings
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.reports import ClusterReport
@@ -107,8 +115,7 @@ def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> Iterator[F
             values = describe(kind, name, by_node, secrets, in_full=in_full)
             [(usual, _)] = Counter(by_node.values()).most_common(1)
             odd = tuple(node for node, value in by_node.items() if value != usual)
-            # Clients may depend on a user that only their primary has, so deleting it comes last.
-            choices = [usual] if usual or kind != USER else [by_node[odd[0]], None]
+            choices = _user_choices(usual, [by_node[each] for each in odd]) if kind == USER else [usual]
             remedies = tuple(
                 _set_everywhere(SETTINGS_DIFFER.remedy, nodes, kind, name, each) for each in choices
             )
@@ -121,6 +128,14 @@ def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> Iterator[F
                 remedy = _set_everywhere(found.remedy, nodes, each.kind, each.name, held.get(each.name))
             text = _described(each, words, where, in_full=in_full)
             yield Finding(found, tuple(node.node for node in where), text, (remedy,))
+
+
+def _user_choices(usual: str | None, others: Sequence[str | None]) -> list[str | None]:
+    """Deleting a user or removing its password comes last, even if most nodes are in that state."""
+    protected = [each for each in others if each and not needs_no_password(each)]
+    if usual is None:
+        return [(protected or others)[0], None]
+    return [*protected[:1], usual] if needs_no_password(usual) else [usual]
 
 
 def overridden(nodes: Sequence[NodeSettings]) -> Iterator[str]:
@@ -156,16 +171,20 @@ def _set_everywhere(
     if kind == LIBRARY:
         command = f'starling function load {entry} "${{FILE:?}}" --replace'
         return Remedy(f"{action}: delete the library, or load it from $FILE", command)
+    warning = login_warning(kind, name, nodes)
     if kind == USER:
         if value is None:
             return Remedy(deletion(name, nodes), f"starling acl deluser {target}")
         args, note = setuser_args(
             value, [each.values[USER].get(name) for each in nodes if USER in each.values]
         )
-        return Remedy(example + note, f"starling acl setuser {target} {args}")
+        note += " one that needs no password" * needs_no_password(value)
+        return Remedy(example + note + warning, f"starling acl setuser {target} {args}")
     if name not in DIRECTIVES or not DIRECTIVES[name].shared:
         return Remedy(f"{action} in their config files, and restart them one at a time")
     if is_secret(name):
-        return Remedy(f"{action}, after you put it in $SECRET", f"starling config set {target} {SECRET}")
+        return Remedy(
+            f"{action}, after you put it in $SECRET{warning}", f"starling config set {target} {SECRET}"
+        )
     loss = max(loss_from(name, each.values.get(kind, {}).get(name, value), value) for each in nodes)
-    return Remedy(example, f"starling config set {target} {quoted(value or '')}", loss)
+    return Remedy(example + warning, f"starling config set {target} {quoted(value or '')}", loss)

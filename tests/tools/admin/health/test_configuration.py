@@ -283,3 +283,30 @@ def test_a_remedy_for_a_plain_server_needs_no_cluster_and_states_its_loss(name, 
     remedy = finding.remedies[0]
     assert remedy.command == ("" if name == "dir" else f"redis-cli -h a -p 1 CONFIG SET {name} {new}")
     assert bool(remedy.may_lose) == loses
+
+
+def test_applying_one_users_edit_leaves_the_edits_of_other_users_pending(console):
+    tool = console(acl=[APP, "user other on >D"])
+    tool.cluster.edit("user app ", "on >B", ACL)
+    tool.cluster.edit("user other ", None, ACL)
+    tool.follow(tool.findings()["files-differ"]["remedies"][0])
+    assert [tool.cluster.valid(name)[0] for name in ("app", "other")] == ["B", "D"]
+
+
+@pytest.mark.parametrize(
+    ("edit", "warns"),
+    [(("user admin ", "on >B", ACL), True), (("masterauth ", None), True), (("user app ", "on", ACL), False)],
+)
+def test_a_remedy_that_changes_the_login_of_replicas_says_so(console, edit, warns):
+    tool = console(acl=[APP])
+    tool.cluster.edit(*edit)
+    assert ("Replicas cannot" in tool.findings()["files-differ"]["remedies"][0]["action"]) == warns
+
+
+def test_a_majority_without_a_password_does_not_open_the_other_nodes(console):
+    tool = console()
+    tool.cluster.do("ACL SETUSER default >B", tool.cluster.hosts[1])
+    first, *others = tool.findings()["settings-differ"]["remedies"]
+    tool.follow(first)
+    assert tool.cluster.valid() == ["B"] * 3
+    assert "needs no password" in others[0]["action"]
