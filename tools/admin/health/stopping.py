@@ -119,6 +119,12 @@ USERS_DIFFER = Kind(
     "A replica has other users or passwords than the node, so it may refuse clients after it takes over",
     "Unless you are rolling that change out, give all nodes the same users",
 )
+NO_RESTART = Kind(
+    "stop-files-unreadable",
+    Severity.WARNING,
+    "The node's config, ACL or password file is invalid or cannot be read, so it may not start again",
+    "Repair the file first, unless the node stops for good",
+)
 SPARE_PAUSE = Kind(
     "stop-waits-for-spare",
     Severity.WARNING,
@@ -191,6 +197,9 @@ class _Stop:
                 yield from self._other_users()
             yield from self._replicas_left()
         yield from self._majority()
+        if (settings := self._node.settings) and settings.files and (error := settings.files.error):
+            text = f"{self._member.name} may not start again, since it cannot load its files"
+            yield NO_RESTART.found([self._member], f"{text}: {printable(error)}")
 
     # The cluster as it is
 

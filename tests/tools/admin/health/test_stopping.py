@@ -11,6 +11,7 @@ from tests.cluster.node.autopilot.managed import KEYS, Managed
 from tests.cluster.node.autopilot.test_unsharded import stable
 from tests.cluster.node.lifecycle.test_health import fail_saves, repair
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
+from tests.cluster.node.shared.configured import CONF, Configured
 from tests.cluster.node.simulated import Cluster, config_set, formed_cluster, hold_children, is_error
 from tests.support.managed import SEEDS, wait_stable
 from tests.tools.admin.autopilot.test_subcommands import at
@@ -442,3 +443,14 @@ def test_a_yes_warns_of_a_user_that_the_successor_lacks(operate):
     assert operator.answer["can_stop"]
     shard.replica.call("ACL", "SETUSER", "app", "on", ">secret")
     assert operator.ask(shard.primary) == {}
+
+
+def test_a_yes_warns_of_files_with_which_the_node_would_not_start(operate):
+    cluster, operator = operate(Configured(**HANDS_OVER))
+    broken, other = (each for each in cluster.hosts if each is not cluster.owner())
+    cluster.edit("replica-priority ", "high", CONF, [broken])
+    assert [*operator.ask(broken, WAIT)] == ["stop-files-unreadable"]
+    assert operator.answer["can_stop"]
+    assert operator.ask(other) == {}
+    cluster.edit("replica-priority ", None, CONF, [broken])
+    assert operator.ask(broken) == {}
