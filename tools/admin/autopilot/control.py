@@ -7,6 +7,7 @@ through restarts, failovers and changes of coordinator, on another member if nec
 from __future__ import annotations
 
 import math
+import re
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -45,6 +46,7 @@ _DIAGNOSE_S = 5.0
 _FALLBACKS_MAX = 16
 _REPEAT_AFTER_S = 30.0
 """A progress line is not printed again for this long, even if other lines come in between."""
+_KEY_COUNT = re.compile(r"[\d,]+ keys?\b")
 _LASTING_S = 2.0
 """The exception is a line that has applied for this long. Otherwise a long wait would show a stale reason."""
 
@@ -267,7 +269,7 @@ class Control:
         return self._problem
 
     def _progress(self, text: str) -> None:
-        now_s, line = clock_s(), without_countdown(text)
+        now_s, line = clock_s(), _KEY_COUNT.sub("keys", without_countdown(text))
         if line != self._line:
             self._line, self._line_since_s = line, now_s
         is_lasting = line != self._reported_line and now_s - self._line_since_s >= _LASTING_S

@@ -454,3 +454,18 @@ def test_a_yes_warns_of_files_with_which_the_node_would_not_start(operate):
     assert operator.ask(other) == {}
     cluster.edit("replica-priority ", None, CONF, [broken])
     assert operator.ask(broken) == {}
+
+
+def test_a_changing_key_count_does_not_repeat_the_progress_line(starling, operate):
+    shard, _ = operate(Shard(**HANDS_OVER))
+    shard.replica.crash()
+    shard.run(3 * TIMEOUT_MS)
+
+    def add_keys():
+        for index in range(8):
+            assert shard.primary.call("SET", f"{KEY}{index}", "x") == b"OK"
+            shard.run(400)
+
+    node = at(shard.primary)
+    done = starling(shard, f"status {node} --can-stop {node} --wait --timeout 4", add_keys, code=3)
+    assert (done.out + done.err).count(" s  No replica can take over") == 1
