@@ -115,6 +115,15 @@ class Fitness:
             if not (self.why_not_well(each) or key_count(self._report.of(each).fields))
         ]
 
+    def spares_with_another_login(self) -> list[MemberStatus]:
+        """Only the login of a linked replica is known to work, and the autopilot may pick any spare."""
+
+        def login(member: MemberStatus) -> tuple[str | None, ...]:
+            return tuple(map(self._report.of(member).directive, ("masteruser", "masterauth")))
+
+        working = {login(each) for each in self._report.members if each.link == "up"}
+        return [each for each in self.usable_spares() if login(each) not in working]
+
 
 def voter_ids(node: NodeReport) -> set[str]:
     listed = node.fields.get("cluster_voter_ids")

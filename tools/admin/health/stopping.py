@@ -368,6 +368,9 @@ class _Stop:
         urgent = min(self._status.shape.replicas, max(1, report.of(primary).write_acks))
         # A shape with more replicas needs no pause, so there we wait until the shard is complete.
         takes_spare = self._is_repaired and self._status.shape.replicas <= needed <= urgent
+        if takes_spare:
+            why = "is a spare whose masteruser or masterauth differs from the replicas'"
+            unfit |= dict.fromkeys(fitness.spares_with_another_login(), why)
         remedies = [self._add_replicas(needed + 1)]
         if (
             takes_spare

@@ -13,7 +13,7 @@ from tests.cluster.node.lifecycle.test_health import fail_saves, repair
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.shared.configured import CONF, Configured
 from tests.cluster.node.simulated import Cluster, config_set, formed_cluster, hold_children, is_error
-from tests.support.managed import SEEDS, wait_stable
+from tests.support.managed import SEEDS, spare_of, wait_stable
 from tests.tools.admin.autopilot.test_subcommands import at
 
 pytestmark = pytest.mark.slow
@@ -323,6 +323,15 @@ def test_a_spare_restores_writes_only_under_a_running_autopilot(starling, operat
     operator.follow(warning)
     starling(cluster, f"status {at(host)} {WAIT}", code=0)
     assert operator.ask(host) == {}
+
+
+def test_a_spare_that_could_not_log_in_does_not_count(operate):
+    cluster, operator = operate(managed(7, **ACKS))
+    host, spare = pair_in(cluster)[1], spare_of(cluster)
+    spare.call("CONFIG", "SET", "masterauth", "wrong")
+    operator.not_now(host, "stop-replicas-not-ready", "masterauth")
+    spare.call("CONFIG", "SET", "masterauth", "")
+    operator.stop_for_good(host, "stop-waits-for-spare")
 
 
 def test_a_spare_with_keys_cannot_stop(operate):
