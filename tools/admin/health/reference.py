@@ -24,7 +24,8 @@ print the commands of each remedy. A script can rely on the codes, but not on th
 | info | Nothing is wrong. | 0 | 0 |
 
 The cluster needs up to two node timeouts to tell a dead member from a slow one. Until then, a fault can show
-as an error instead of a critical finding.
+as an error instead of a critical finding. A disk that hangs can take 10 s to show, even with a
+shorter timeout.
 
 ## Codes
 

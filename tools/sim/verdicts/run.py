@@ -107,7 +107,7 @@ class _History:
         return max(machines, key=lambda each: (each.has_joined, each.is_up and not each.world.is_paused))
 
     def _still_ms(self) -> int:
-        hangs = any(each.disk.fault == "hanging-fsync" for each in self._state.running())
+        hangs = any(each.disk.fault in ("hanging-fsync", "hanging") for each in self._state.running())
         return _STILL_MS + hangs * _FSYNC_MS
 
     def _check_verdict(self) -> bool:
