@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.client import parse_address
@@ -24,6 +24,11 @@ from starling.tools.admin.settings.state import (
 
 SHAPE_FLAGS = {"cluster-shards": "--shards", "cluster-replicas": "--replicas"}
 SECRET = '"${SECRET:?}"'
+_ACCESS_DIRECTIVES = re.compile(
+    r"bind|protected-mode|rename-command|aclfile|acl-pubsub-default|sentinel-require-auth|(.*-)?port"
+    r"|(requirepass|masterauth|masteruser|cluster-secret|unixsocket|tls-|enable-).*"
+)
+_RESTART_WARNING = ". A restart also loads the rest of the files, with any old passwords and users"
 _RESET_PERMISSIONS = "resetkeys resetchannels clearselectors"
 _DATA_PATHS = "dir", "dbfilename", "appenddirname", "appendfilename", "cluster-config-file"
 _RESTART_LOSSES = {
@@ -71,14 +76,27 @@ def needs_no_password(rules: str | None) -> bool:
     return "nopass" in _passwords(rules)
 
 
-def login_warning(kind: str, name: str, nodes: Iterable[NodeSettings]) -> str:
-    """Returns a sentence to append if a change of this entry can lock replicas out."""
+def controls_access(kind: str, name: str) -> bool:
+    return kind == USER or (kind == DIRECTIVE and bool(_ACCESS_DIRECTIVES.fullmatch(name)))
+
+
+def left_to_operator(choices: Sequence[Remedy]) -> tuple[Remedy, ...]:
+    """Recommends no choice: neither a majority nor a file shows whether access was withdrawn on purpose."""
+    decide = Remedy("Decide which value is right, because it controls access")
+    return (decide, *(replace(each, follows=not index) for index, each in enumerate(choices)))
+
+
+def access_warning(kind: str, name: str, nodes: Iterable[NodeSettings]) -> str:
+    """Returns the sentences to append to a remedy that changes this entry."""
+    if not controls_access(kind, name):
+        return ""
     if kind == USER or name == "requirepass":
         users = {each.values.get(DIRECTIVE, {}).get("masteruser") or "default" for each in nodes}
         is_login = (name if kind == USER else "default") in users
     else:
         is_login = name in ("masteruser", "masterauth")
-    return ". Replicas cannot reconnect unless masterauth fits their user and it may sync" * is_login
+    replicas = ". Replicas cannot reconnect unless masterauth fits their user and it may sync" * is_login
+    return f". This changes who can connect or what they may do{replicas}"
 
 
 @dataclass
@@ -110,8 +128,7 @@ class FileDrift:
         """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
         entry = self.entry
         action, command = self._apply_user() if entry.kind == USER else self._apply_directive()
-        if entry.configured is not None:
-            action += login_warning(entry.kind, entry.name, self.all_nodes)
+        action += access_warning(entry.kind, entry.name, self.all_nodes)
         if entry.shared and not self.files_agree:
             action += ". That affects all nodes, so make their files agree first"
         loss = "" if entry.kind == USER else loss_from(entry.name, entry.in_force, entry.configured)
@@ -123,9 +140,9 @@ class FileDrift:
         action = "Return to the default" if entry.source == "default" else "Apply the configured value"
         if option is None or option.immutable or option.protected:
             if not self._is_cluster:
-                return "Restart the server", ""
+                return f"Restart the server{_RESTART_WARNING}", ""
             check = f"starling status {self._first} --can-stop {self._first} --wait"
-            return "Restart these nodes one at a time, each once it can be stopped", check
+            return f"Restart these nodes one at a time, each once it can be stopped{_RESTART_WARNING}", check
         is_size = name in SHAPE_FLAGS and (name, entry.configured) != ("cluster-shards", "0")
         if is_size and self.is_managed and entry.source == "file":
             return "Resize the cluster", f"starling scale {self._first} {SHAPE_FLAGS[name]} {value}"

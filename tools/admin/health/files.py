@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from starling.tools.admin.health.file_remedies import SHAPE_FLAGS, FileDrift
+from starling.tools.admin.health.file_remedies import (
+    SHAPE_FLAGS,
+    FileDrift,
+    controls_access,
+    left_to_operator,
+)
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.sick_remedies import FIRST_AID, is_protecting, way_back
 from starling.tools.admin.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
@@ -126,7 +131,8 @@ def _finding(drift: FileDrift, *, in_full: bool) -> Finding:
     text = f"{title(entry.kind, entry.name)} is {in_force} on {where}, but {other}"
     # The likelier intention comes first: that of an edit if there is one, and otherwise that of the command.
     remedies = (drift.apply(), drift.keep()) if entry.edited else (drift.keep(), drift.apply())
-    return Finding(kind, tuple(drift.nodes), text, remedies)
+    is_access = controls_access(entry.kind, entry.name)
+    return Finding(kind, tuple(drift.nodes), text, left_to_operator(remedies) if is_access else remedies)
 
 
 def _shown(entry: FileEntry, value: str | None) -> str:

@@ -10,8 +10,10 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.health.file_remedies import (
     SECRET,
+    access_warning,
+    controls_access,
     deletion,
-    login_warning,
+    left_to_operator,
     loss_from,
     needs_no_password,
     quoted,
@@ -115,27 +117,33 @@ def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> Iterator[F
             values = describe(kind, name, by_node, secrets, in_full=in_full)
             [(usual, _)] = Counter(by_node.values()).most_common(1)
             odd = tuple(node for node, value in by_node.items() if value != usual)
-            choices = _user_choices(usual, [by_node[each] for each in odd]) if kind == USER else [usual]
-            remedies = tuple(
-                _set_everywhere(SETTINGS_DIFFER.remedy, nodes, kind, name, each) for each in choices
-            )
+            remedies = _remedies(SETTINGS_DIFFER.remedy, nodes, kind, name, usual)
             yield Finding(SETTINGS_DIFFER, odd, f"{title(kind, name)} differs{effect}: {values}", remedies)
     for each, where in _grouped((node, each) for node in nodes for each in node.shared.deviations):
         if each.state in _DEVIATIONS:
             found, words = _DEVIATIONS[each.state]
-            remedy, held = Remedy(found.remedy), where[0].values.get(each.kind)
+            remedies, held = (Remedy(found.remedy),), where[0].values.get(each.kind)
             if found is not UNSTORED and held is not None:
-                remedy = _set_everywhere(found.remedy, nodes, each.kind, each.name, held.get(each.name))
+                remedies = _remedies(found.remedy, nodes, each.kind, each.name, held.get(each.name))
             text = _described(each, words, where, in_full=in_full)
-            yield Finding(found, tuple(node.node for node in where), text, (remedy,))
+            yield Finding(found, tuple(node.node for node in where), text, remedies)
 
 
-def _user_choices(usual: str | None, others: Sequence[str | None]) -> list[str | None]:
-    """Deleting a user or removing its password comes last, even if most nodes are in that state."""
-    protected = [each for each in others if each and not needs_no_password(each)]
-    if usual is None:
-        return [(protected or others)[0], None]
-    return [*protected[:1], usual] if needs_no_password(usual) else [usual]
+def _remedies(
+    action: str, nodes: Sequence[NodeSettings], kind: str, name: str, likely: str | None
+) -> tuple[Remedy, ...]:
+    """Proposes the `likely` value, except that each value gets a command if the entry controls access."""
+    if not controls_access(kind, name):
+        return (_set_everywhere(action, nodes, kind, name, likely),)
+    holders: dict[str | None, list[str]] = defaultdict(list)
+    for each in nodes:
+        if kind in each.values and (kind == USER or name in each.values[kind]):
+            holders[each.values[kind].get(name)].append(each.node)
+    warning, choices = access_warning(kind, name, nodes), []
+    for value, where in holders.items():
+        remedy = _set_everywhere(action, nodes, kind, name, value)
+        choices.append(replace(remedy, action=f"To match {some_nodes(where)}: {remedy.action}{warning}"))
+    return left_to_operator(choices)
 
 
 def overridden(nodes: Sequence[NodeSettings]) -> Iterator[str]:
@@ -171,7 +179,6 @@ def _set_everywhere(
     if kind == LIBRARY:
         command = f'starling function load {entry} "${{FILE:?}}" --replace'
         return Remedy(f"{action}: delete the library, or load it from $FILE", command)
-    warning = login_warning(kind, name, nodes)
     if kind == USER:
         if value is None:
             return Remedy(deletion(name, nodes), f"starling acl deluser {target}")
@@ -179,12 +186,11 @@ def _set_everywhere(
             value, [each.values[USER].get(name) for each in nodes if USER in each.values]
         )
         note += " one that needs no password" * needs_no_password(value)
-        return Remedy(example + note + warning, f"starling acl setuser {target} {args}")
+        return Remedy(example + note, f"starling acl setuser {target} {args}")
     if name not in DIRECTIVES or not DIRECTIVES[name].shared:
         return Remedy(f"{action} in their config files, and restart them one at a time")
-    if is_secret(name):
-        return Remedy(
-            f"{action}, after you put it in $SECRET{warning}", f"starling config set {target} {SECRET}"
-        )
+    if is_secret(name) and value:
+        return Remedy(f"{action}, after you put it in $SECRET", f"starling config set {target} {SECRET}")
+    example += " one that needs no password" * (name == "requirepass")
     loss = max(loss_from(name, each.values.get(kind, {}).get(name, value), value) for each in nodes)
-    return Remedy(example + warning, f"starling config set {target} {quoted(value or '')}", loss)
+    return Remedy(example, f"starling config set {target} {quoted(value or '')}", loss)

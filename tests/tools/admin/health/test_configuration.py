@@ -44,7 +44,7 @@ class Console:
         self.cluster.run(1500)
 
     def cure(self, code, *, keeps=False):
-        remedies = self.findings()[code]["remedies"]
+        remedies = [each for each in self.findings()[code]["remedies"] if each["command"]]
         self.follow(next(each for each in remedies if each["action"].startswith("To keep") == keeps))
         assert self.findings() == {}
 
@@ -147,7 +147,7 @@ def test_one_nodes_files_are_named_and_only_that_node_is_changed(console):
     tool.cure("files-differ")
     assert tool.cluster.values("replica-priority") == ["100", "5", "100"]
     tool.cluster.edit("tcp-backlog ", "99", "more.conf")
-    assert tool.findings()["files-differ"]["remedies"][0]["action"].startswith("Restart")
+    assert re.match("Restart.*old passwords", tool.findings()["files-differ"]["remedies"][0]["action"])
     tool.cluster.roll()
     assert tool.findings() == {}
 
@@ -250,20 +250,20 @@ def test_applying_one_users_edit_keeps_the_password_and_the_other_users(console)
     tool.run("call {} ACL SETUSER other on >D")
     tool.cluster.edit("user app ", "on >B", ACL)
     findings = json.loads(tool.run("status {} --json"))["findings"]
-    tool.follow(next(each for each in findings if each["text"].startswith("user app"))["remedies"][0])
+    tool.follow(next(each for each in findings if each["text"].startswith("user app"))["remedies"][1])
     assert [tool.cluster.valid(name)[0] for name in ("app", "default", "other")] == ["B", "C", "D"]
 
 
-def test_the_first_remedies_keep_a_user_that_a_command_has_added(console):
+def test_a_user_that_a_command_has_added_can_be_kept(console):
     tool = console(acl=[APP])
     tool.cluster.do("ACL SETUSER other on >B", tool.cluster.hosts[0])
     for code in ("settings-differ", "user-not-in-files"):
-        keep, delete = tool.findings()[code]["remedies"]
+        _decide, keep, delete = tool.findings()[code]["remedies"]
         assert "locks out" in delete["action"]
         tool.follow(keep)
     assert (tool.findings(), tool.cluster.valid("other")) == ({}, ["B"] * 3)
     tool.cluster.edit("user admin ", None, ACL)
-    assert "first change masteruser" in tool.findings()["user-not-in-files"]["remedies"][0]["action"]
+    assert "first change masteruser" in tool.findings()["user-not-in-files"]["remedies"][1]["action"]
 
 
 @pytest.mark.parametrize(
@@ -289,7 +289,7 @@ def test_applying_one_users_edit_leaves_the_edits_of_other_users_pending(console
     tool = console(acl=[APP, "user other on >D"])
     tool.cluster.edit("user app ", "on >B", ACL)
     tool.cluster.edit("user other ", None, ACL)
-    tool.follow(tool.findings()["files-differ"]["remedies"][0])
+    tool.follow(tool.findings()["files-differ"]["remedies"][1])
     assert [tool.cluster.valid(name)[0] for name in ("app", "other")] == ["B", "D"]
 
 
@@ -300,13 +300,29 @@ def test_applying_one_users_edit_leaves_the_edits_of_other_users_pending(console
 def test_a_remedy_that_changes_the_login_of_replicas_says_so(console, edit, warns):
     tool = console(acl=[APP])
     tool.cluster.edit(*edit)
-    assert ("Replicas cannot" in tool.findings()["files-differ"]["remedies"][0]["action"]) == warns
+    assert ("Replicas cannot" in tool.findings()["files-differ"]["remedies"][1]["action"]) == warns
 
 
-def test_a_majority_without_a_password_does_not_open_the_other_nodes(console):
-    tool = console()
-    tool.cluster.do("ACL SETUSER default >B", tool.cluster.hosts[1])
-    first, *others = tool.findings()["settings-differ"]["remedies"]
-    tool.follow(first)
-    assert tool.cluster.valid() == ["B"] * 3
-    assert "needs no password" in others[0]["action"]
+@pytest.mark.parametrize(
+    ("change", "user", "valid"),
+    [("default >B", "default", "B"), ("app off", "app", ""), ("app resetpass >B", "app", "B")],
+)
+def test_the_operator_chooses_between_the_nodes_versions_of_a_user(console, change, user, valid):
+    tool = console(APP)
+    odd = tool.cluster.hosts[1]
+    tool.cluster.do(f"ACL SETUSER {change}", odd)
+    decide, *choices = tool.findings()["settings-differ"]["remedies"]
+    assert not decide["command"]
+    assert ["who can connect" in each["action"] for each in choices] == [True, True]
+    tool.follow(next(each for each in choices if odd.host in each["action"]))
+    assert tool.cluster.valid(user) == [valid] * 3
+    assert "settings-differ" not in tool.findings()
+
+
+@pytest.mark.parametrize("name", ["bind", "protected-mode", "tls-auth-clients", "requirepass"])
+def test_the_operator_chooses_between_the_files_and_the_access_in_force(name):
+    files = FileStatus("", CONF, "", 0, 0, (FileEntry(DIRECTIVE, name, "new", "old", "file", 1, 0),))
+    [finding] = file_findings([NodeSettings("a:1", {DIRECTIVE: {}}, files=files)])
+    decide, apply, _keep = finding.remedies
+    assert not decide.command
+    assert "who can connect" in apply.action
