@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from itertools import count
 
@@ -34,26 +35,26 @@ def read(nodes: BenchCluster) -> list[Reading]:
     topology = Cluster((HOST, node_dir.port))
     primary = topology.find(f"{HOST}:{node_dir.port}")
     replica = topology.client(topology.replicas_of(primary)[0])
-    key = next(key for key in map(str, count()) if key_slot(key.encode()) in primary.slots)
     wait_until_ready(replica)
-    nodes.local.processes[node_dir.port].send_signal(signal.SIGKILL)
-    began_s = time.monotonic()
-    _write(replica, key)
-    seconds = time.monotonic() - began_s
+    process = nodes.local.processes[node_dir.port]
+    seconds = seconds_until_write(lambda: process.send_signal(signal.SIGKILL), replica, primary.slots)
     topology.close()
     title = f"SIGKILL to first accepted write, node timeout {NODE_TIMEOUT_MS} ms"
     row_id = f"from a kill to the next write, node-timeout {NODE_TIMEOUT_MS} ms"
     return [Reading(title, seconds, " s", id=row_id)]
 
 
-def _write(client: Client, key: str) -> None:
-    deadline_s = time.monotonic() + WAIT_TIMEOUT_S
+def seconds_until_write(fault: Callable[[], None], client: Client, slots: set[int]) -> float:
+    """Injects the fault, and returns the time until the client's node accepts a write to one of the slots."""
+    key = next(key for key in map(str, count()) if key_slot(key.encode()) in slots)
+    fault()
+    began_s = time.monotonic()
     while True:
         try:
             client.call("SET", key, "value")
         except ServerError as error:
-            if time.monotonic() > deadline_s:
+            if time.monotonic() > began_s + WAIT_TIMEOUT_S:
                 raise AdminError(f"no write after {WAIT_TIMEOUT_S:.0f} s: {error}") from error
         else:
-            return
+            return time.monotonic() - began_s
         time.sleep(_POLL_S)

@@ -21,6 +21,7 @@ from starling.tools.bench.conditions import (
 )
 from starling.tools.bench.failover import run_failover
 from starling.tools.bench.latency import run_latency
+from starling.tools.bench.manual_cluster import run_hangs, run_rebalance
 from starling.tools.bench.memory import run_memory
 from starling.tools.bench.outages import run_outages
 from starling.tools.bench.relay import run_relay
@@ -79,4 +80,6 @@ SECTIONS = {
     "restarts": Section("Restarts, against Redis with Sentinel", run_restarts, 120, is_optional=True),
     "routing": Section("One address against twemproxy, per CPU second", run_routing, 600, is_optional=True),
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
+    "hangs": Section("A hung primary among 20 nodes", run_hangs, 600, is_optional=True),
+    "rebalance": Section("redis-cli's rebalance on 20 nodes", run_rebalance, 900, is_optional=True),
 }

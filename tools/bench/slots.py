@@ -66,14 +66,21 @@ def _problem(nodes: BenchCluster) -> str:
 
 
 def _by_redis_cli(topology: Cluster, source: Member, target: Member) -> None:
+    where = f"{topology.entry[0]}:{topology.entry[1]}"
+    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
+    redis_cli_cluster("reshard", where, *args)
+
+
+def redis_cli_cluster(*args: str, timeout_s: float = TIMEOUT_S) -> None:
+    """Runs a subcommand of `redis-cli --cluster`. Raises AdminError if it fails."""
     program = shutil.which("redis-cli")
     if program is None:
         raise AdminError("redis-cli is not installed (Debian: apt install redis-tools)")
-    where = f"{topology.entry[0]}:{topology.entry[1]}"
-    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
-    command = [program, "--cluster", "reshard", where, *args, "--cluster-yes"]
+    command = [program, "--cluster", *args, "--cluster-yes"]
     # Use a pipe, whose EOF is noticed at once. Without it, subprocess polls for the exit only every 50 ms.
-    subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s)
+    if done.returncode:
+        raise AdminError(f"redis-cli --cluster {args[0]} failed: {(done.stdout + done.stderr)[-300:]}")
 
 
 def _by_starling(topology: Cluster, source: Member, target: Member) -> None:
