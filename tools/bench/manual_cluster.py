@@ -59,7 +59,9 @@ def read_rebalance(program: Program) -> list[Reading]:
     """Empties the first primary of a new cluster. The CPU time includes what the nodes do after redis-cli
     has exited, so that deferred work counts.
     """
-    with _cluster(program, NODES - len(SHARES), "--appendonly", "yes") as nodes:
+    # If the emptied shard may join another, Valkey can fail the last SETSLOT with NOREPLICAS.
+    options = ("--appendonly", "yes", "--cluster-allow-replica-migration", "no")
+    with _cluster(program, NODES - len(SHARES), *options) as nodes:
         _wait_until_settled(nodes)
         clients = [node.admin for node in nodes]
         source = own_view(clients[0])
