@@ -26,6 +26,7 @@ from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.slot_marks import SlotMark
 from starling.cluster.core.effects import Address, ClusterEvent, Effect
 from starling.cluster.core.failover.obstacles import Obstacle, data_obstacle
+from starling.cluster.core.membership.probe import stall_ms
 from starling.cluster.core.message_dispatch import MessageDispatch
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.queries import Queries
@@ -40,8 +41,6 @@ from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.position import DataReport
 
 __all__ = ["Core", "Settings"]
-
-LATE_MIN_MS = 100
 
 
 class Core:
@@ -207,7 +206,7 @@ class Core:
         """Advances the clock before a message, command or timer is handled, and checks whether this node
         stalled.
 
-        After a short stall the probe timeouts restart. After one longer than the node timeout, a primary
+        After a short stall probes get a little longer. After one longer than the node timeout, a primary
         stops serving until a majority confirms that it was not replaced.
         """
         self.inputs.value += 1
@@ -216,8 +215,8 @@ class Core:
         self.outbox.answer_by_link(by_link=False)
         timeout_ms = self.settings.node_timeout_ms
         self._components.round_trip.woke(now_ms, late_ms)
-        if late_ms > max(LATE_MIN_MS, timeout_ms // 10):
-            self._components.prober.restart_waiting()
+        if late_ms > stall_ms(timeout_ms):
+            self._components.prober.stalled(late_ms)
         if late_ms > timeout_ms or (late_ms > 0 and self._components.candidate.may_be_overtaken(late_ms)):
             self.outbox.trace(
                 "warning", f"This node was stalled for {late_ms} ms. Checking the cluster for changes."

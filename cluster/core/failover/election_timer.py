@@ -1,8 +1,9 @@
 """When a candidate requests votes, gives up and tries again.
 
-Redis waits 500 ms plus a random 0-500 ms before requesting votes. With a node timeout below 2 s that would be
-much of the outage, so both delays are capped at a quarter of the node timeout. With cluster-fast-failover,
-the best replica does not wait at all.
+Redis waits 500 ms plus a random 0-500 ms before requesting votes. The fixed delay lets a primary that is cut
+off stop serving first. The random one only breaks ties, so an only replica skips it, and it is shorter here
+because a split vote is retried at once. Both are capped at a quarter of the node timeout. With
+cluster-fast-failover, the best replica does not wait at all.
 """
 
 from __future__ import annotations
@@ -14,8 +15,10 @@ from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.outbox import SAVE_MAX_MS
+from starling.protocol.gossip.capabilities import Capability
 
 DELAY_MAX_MS = 500
+JITTER_MAX_MS = 200
 RANK_DELAY_MS = 1000
 FAST_RANK_DELAY_MS = 200
 BACKOFF_MS = 200
@@ -49,13 +52,20 @@ class ElectionTimer:
             return
         delay_ms = min(DELAY_MAX_MS, self._settings.node_timeout_ms // 4)
         self._rank = ranking.rank(self._members, self._replication)
-        wait_ms = delay_ms + self._env.rng.randint(0, delay_ms) + self._rank * RANK_DELAY_MS
+        jitter_ms = min(delay_ms, self._jitter_max_ms())
+        wait_ms = delay_ms + self._env.rng.randint(0, jitter_ms) + self._rank * RANK_DELAY_MS
         self._start_ms += wait_ms
         self._outbox.trace(
             "warning",
             f"Start of election delayed for {wait_ms} milliseconds "
             f"(rank #{self._rank}, offset {self._replication.offset}).",
         )
+
+    def _jitter_max_ms(self) -> int:
+        primary = self._members.my_primary()
+        if primary is not None and primary.lacks(Capability.ID_CHECK):
+            return DELAY_MAX_MS  # Releases up to 1.1 take longer to notice that they are cut off.
+        return JITTER_MAX_MS if ranking.siblings(self._members) else 0
 
     def update_rank(self) -> None:
         is_ranked = not (self._manual.can_start or self._is_fast)

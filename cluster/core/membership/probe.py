@@ -5,7 +5,8 @@ others. Below SMALL_CLUSTER members those are taken round-robin from a shuffled 
 at random. So about k nodes per period probe a dead member, and the first to notice tells the rest
 (suspicion.py). With purely random choices, one member in e**k would go unprobed for a period, and one in
 e**2k for two. The period is half of the node timeout, clamped to PERIOD_MIN_MS..PERIOD_MAX_MS, which bounds
-idle traffic. In each period every member is probed by some node, not by all.
+idle traffic. In each period every member is probed by some node, not by all. With k of 3 or more, one of a
+replica's probes goes to its primary, so that a failover does not depend on one prober.
 
 An unanswered probe is repeated after a few round trips, and other members are asked to probe too (SWIM's
 ping-req), so that a lost datagram or one broken path does not look like a failure. After several attempts the
@@ -22,7 +23,8 @@ the two nodes knows the other's address.
 A node must stop serving when it cannot reach a majority of the primaries, but at k probes per second it would
 take minutes to find that out among a thousand. So when several members are silent at once, it probes a sample
 of the primaries, and all of them only if many in the sample are silent. This avoids all-to-all probing when,
-say, a tenth of the members are dead.
+say, a tenth of the members are dead. A slot owner must find out before a successor is elected. It therefore
+spaces its k probes evenly over the period, and takes the sample as soon as one member is silent.
 """
 
 from __future__ import annotations
@@ -48,8 +50,17 @@ PERIOD_MIN_MS = 500
 """The shortest interval between rounds of probes. At three probes per round, it keeps a node's idle traffic
 near 1 kB/s.
 """
+STALL_MIN_MS = 100
 RETRY_MIN_MS = 20
 RETRY_TRIPS = 8
+LAST_TRIES = 4
+"""The probes in the last quarter of the node timeout, so that packet loss rarely ends in PFAIL. There is only
+one if many members are silent.
+"""
+SILENT_MS = 240
+"""The time for all attempts by or at a slot owner, which adds to a failover. Each attempt still gets one
+retransmission timeout.
+"""
 HELPERS = 3
 INDIRECT_TARGETS_MAX = 1024
 REQUESTERS_MAX = 16
@@ -76,8 +87,11 @@ class _PendingProbe:
     `sent_ms` maps each probe's number to its send time, latest last. The time is None for a probe sent over
     TCP, whose latency is not comparable. `indirect` is set if this node probes on its own initiative, and so
     uses indirect probes and then gossips a suspicion. `is_gossiped` is set once it has gossiped that.
+    The node timeout counts from `since_ms`, which this node's stalls have moved by `extended_ms`.
     """
 
+    since_ms: int = 0
+    extended_ms: int = 0
     due_ms: int = 0
     sent_ms: dict[int, int | None] = field(default_factory=dict)
     tries: int = 0
@@ -125,7 +139,9 @@ class Prober:
         self._me, self._settings = self._members.me, self._env.settings
         self._tcp_fallback = TcpFallback(self._env, self._outbox)
         self._round: list[str] = []
-        self._next_ms = self._env.now_ms
+        self._next_ms = self._next_check_ms = self._env.now_ms
+        self._batches: list[tuple[list[str], int]] = []
+        """The rest of this period: the members to probe together, and the pause after them."""
         self._waiting: dict[str, _PendingProbe] = {}
         # These two heaps may hold outdated entries. They avoid scanning all pending probes on every tick.
         self._due: list[tuple[int, str]] = []
@@ -154,9 +170,9 @@ class Prober:
         """Returns the members that have left a probe unanswered for `timeout_ms` and are not PFAIL yet."""
         found: dict[str, Peer] = {}
         while (peer := self._longest_unanswered()) is not None:
-            if peer.ping_sent_ms > self._env.now_ms - timeout_ms:
+            if self._unanswered[0][0] > self._env.now_ms - timeout_ms:
                 break
-            heapq.heappop(self._unanswered)
+            peer.ping_sent_ms, _ = heapq.heappop(self._unanswered)
             found[peer.node_id] = peer
         return list(found.values())
 
@@ -165,14 +181,14 @@ class Prober:
         no such probe. Probes of members that are already PFAIL are ignored.
         """
         peer = self._longest_unanswered()
-        return None if peer is None else peer.ping_sent_ms + timeout_ms
+        return None if peer is None else self._unanswered[0][0] + timeout_ms
 
     def _longest_unanswered(self) -> Peer | None:
         while self._unanswered:
             since_ms, node_id = self._unanswered[0]
-            if node_id in self._waiting:
+            if node_id in self._waiting and self._waiting[node_id].since_ms == since_ms:
                 peer = self._members.get(node_id)
-                if peer is not None and peer.ping_sent_ms == since_ms and not peer.suspected:
+                if peer is not None and peer.ping_sent_ms and not peer.suspected:
                     return peer
             heapq.heappop(self._unanswered)
         return None
@@ -188,24 +204,44 @@ class Prober:
             self._end_sample()
         if now_ms < self._next_ms:
             return
-        self._next_ms = now_ms + period_ms(self._settings.node_timeout_ms)
-        for peer in self._next_members():
-            if peer.node_id not in self._waiting:
+        if not self._batches:
+            # Replicas too space their probes, or nodes that started together would all probe at one moment.
+            self._batches = self._plan_period(is_spaced=bool(self._me.owned) or self._me.is_replica)
+        ids, pause_ms = self._batches.pop(0)
+        self._next_ms = now_ms + pause_ms
+        for peer in filter(None, map(self._members.get, ids)):
+            wait = self._waiting.get(peer.node_id)
+            # A probe that is pending for another purpose would never lead to a suspicion.
+            if wait is None or not (wait.indirect or peer.failing):
                 self.probe(peer, indirect=True)
             if peer.seems_down():  # The probes for a read lease keep a member waiting at all times.
                 self._listener.probed_suspect(peer)
 
-    def _retry_ms(self, tries: int, *, indirect: bool) -> int:
+    def _plan_period(self, *, is_spaced: bool) -> list[tuple[list[str], int]]:
+        ids = [peer.node_id for peer in self._next_members()]
+        whole_ms = period_ms(self._settings.node_timeout_ms)
+        if not (ids and is_spaced):
+            return [(ids, whole_ms)]
+        return [([node_id], (whole_ms + index) // len(ids)) for index, node_id in enumerate(ids)]
+
+    def _retry_ms(self, peer: Peer, tries: int, *, indirect: bool) -> int:
         """Returns the delay before the next probe of a member that has not acked.
 
         It is a few round trips while this node is still deciding whether to gossip a suspicion of the member,
-        and otherwise a quarter of the node timeout.
+        and otherwise up to a quarter of the node timeout.
         """
         trip_ms = self._round_trip.timeout_ms(1)
         slow_ms = max(RETRY_MIN_MS, self._settings.node_timeout_ms // 4, trip_ms)
         if tries > self._tries_max() or not indirect:
+            waited_ms = self._env.now_ms - peer.ping_sent_ms
+            is_ending = waited_ms + slow_ms >= self._settings.node_timeout_ms and not peer.failing
+            if is_ending and len(self._waiting) <= SAMPLE:
+                return max(RETRY_MIN_MS, slow_ms // LAST_TRIES, trip_ms)
             return slow_ms
-        return min(slow_ms, max(RETRY_MIN_MS, RETRY_TRIPS * trip_ms))
+        fast_ms = RETRY_TRIPS * trip_ms
+        if peer.owned or self._me.owned:
+            fast_ms = min(fast_ms, SILENT_MS // self._tries_max())
+        return min(slow_ms, max(RETRY_MIN_MS, fast_ms, trip_ms))
 
     def _tries_max(self) -> int:
         """Returns the number of unanswered probes after which this node gossips a suspicion."""
@@ -218,6 +254,9 @@ class Prober:
         # `members` excludes this node, so our own index points at our successor on the ring.
         index = (self._members.index(self._me.node_id) or 0) % len(members)
         chosen = {members[index].node_id: members[index]}
+        primary = self._members.my_primary()
+        if primary is not None and self._settings.gossip_fanout > 2:  # One probe must remain for the others.
+            chosen[primary.node_id] = primary
         for _ in range(2 * self._settings.gossip_fanout):
             if len(chosen) == min(self._settings.gossip_fanout, len(members)):
                 break
@@ -253,15 +292,20 @@ class Prober:
         wait.tries += 1
         wait.indirect |= indirect
         if is_first or wait.probed_by_link or not keeps_retry:
-            wait.due_ms = self._env.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
+            wait.due_ms = self._env.now_ms + self._retry_ms(peer, wait.tries, indirect=wait.indirect)
             heapq.heappush(self._due, (wait.due_ms, peer.node_id))
         if (is_first or not is_pending) and not peer.suspected:
-            heapq.heappush(self._unanswered, (peer.ping_sent_ms, peer.node_id))
+            self._start_timeout(peer, peer.ping_sent_ms)
         self._outbox.send(peer, message)
         if self._tcp_fallback.should_retry_udp(peer):
             attempt = self._message(peer)
             self._tcp_fallback.retried_udp(peer, attempt.number)
             self._outbox.send(Address(peer.host, peer.bus_port), attempt)
+
+    def _start_timeout(self, peer: Peer, since_ms: int, extended_ms: int = 0) -> None:
+        wait = self._waiting[peer.node_id]
+        wait.since_ms, wait.extended_ms = since_ms, extended_ms
+        heapq.heappush(self._unanswered, (since_ms, peer.node_id))
 
     def probe_both_ways(self, peer: Peer) -> None:
         """Probes a member over UDP and over TCP, which shows whether it refuses connections."""
@@ -313,16 +357,29 @@ class Prober:
             if peer is not self._me:
                 self.probe(peer)
 
-    def restart_waiting(self) -> None:
-        """Restarts all probe timeouts after this node stalled, since the acks may still be unread."""
-        now_ms = self._env.now_ms
-        for node_id in self._waiting:
+    def stalled(self, late_ms: int) -> None:
+        """Leaves time to read the acks that arrived while this node was stalled.
+
+        A stall longer than the node timeout restarts all timeouts. Shorter ones extend only those that are
+        about to end, by at most half in all. Otherwise a node that stalls often would never report a failure,
+        nor notice that it is cut off.
+        """
+        now_ms, timeout_ms = self._env.now_ms, self._settings.node_timeout_ms
+        for node_id, wait in self._waiting.items():
             peer = self._members.get(node_id)
-            if peer is not None and not peer.suspected:
-                peer.ping_sent_ms = now_ms
-                heapq.heappush(self._unanswered, (now_ms, node_id))
-        self._missed.clear()
-        self._sample.clear()
+            if peer is None or peer.suspected or not peer.ping_sent_ms:
+                continue
+            peer.ping_sent_ms = now_ms  # Elections judge much shorter silences by this.
+            lacking_ms = now_ms + stall_ms(timeout_ms) - (wait.since_ms + timeout_ms)
+            extra_ms = min(lacking_ms, timeout_ms // 2 - wait.extended_ms)
+            if late_ms > timeout_ms:
+                self._start_timeout(peer, now_ms)
+            elif extra_ms > 0:
+                self._start_timeout(peer, wait.since_ms + extra_ms, wait.extended_ms + extra_ms)
+        if late_ms > timeout_ms:
+            self._missed.clear()
+            self._sample.clear()
+        self._batches = self._plan_period(is_spaced=False)
         self._next_ms = min(self._next_ms, now_ms)
 
     def start_over(self) -> None:
@@ -354,6 +411,8 @@ class Prober:
             if not wait.is_gossiped:
                 wait.is_gossiped = True
                 self._listener.went_silent(peer)
+                if self._me.owned and self._env.now_ms >= self._next_check_ms:
+                    self._check_majority()
             self._listener.still_silent(peer)
 
     def _miss(self, peer: Peer) -> None:
@@ -363,12 +422,17 @@ class Prober:
             return
         if self._env.now_ms - self._sampled_ms >= self._settings.node_timeout_ms:
             self._sampled_ms = self._env.now_ms
-            others = self._unprobed_primaries()
-            if len(others) > SAMPLE:
-                others = self._env.rng.sample(others, SAMPLE)
-                self._sample = [peer.node_id for peer in others]
-                self._sample_due_ms = self._env.now_ms + self._retry_ms(1, indirect=True)
-            self.probe_all(others)
+            self._check_majority()
+
+    def _check_majority(self) -> None:
+        """Probes the primaries, or a sample of them, so that their timeouts start if we are cut off."""
+        self._next_check_ms = self._env.now_ms + PERIOD_MIN_MS
+        others = self._unprobed_primaries()
+        if len(others) > SAMPLE:
+            others = self._env.rng.sample(others, SAMPLE)
+            self._sample = [peer.node_id for peer in others]
+            self._sample_due_ms = self._env.now_ms + self._retry_ms(self._me, 1, indirect=True)
+        self.probe_all(others)
 
     def _unprobed_primaries(self) -> list[Peer]:
         """Returns the primaries that are neither being probed nor already PFAIL or FAIL."""
@@ -483,6 +547,11 @@ class Prober:
 
 def period_ms(node_timeout_ms: int) -> int:
     return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, node_timeout_ms // 2))
+
+
+def stall_ms(node_timeout_ms: int) -> int:
+    """Returns how late a node's timer may fire before that counts as a stall."""
+    return max(STALL_MIN_MS, node_timeout_ms // 10)
 
 
 def accusation(peer: Peer) -> int:

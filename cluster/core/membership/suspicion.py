@@ -12,7 +12,7 @@ and the suspect answers with a higher incarnation. That voids all reports and an
 incarnation, on every node and in any order of arrival. So only the member itself can revoke a FAIL. Reports
 expire after twice the node timeout, and voters that still suspect the member renew theirs in the next round.
 
-A node whose own event loop was stalled restarts its timeouts, because acks may be unread in its socket.
+A node whose own event loop was stalled extends its timeouts, because acks may be unread in its socket.
 
 Nodes with different member lists, during a join or FORGET, cannot read each other's bitmaps of voters. Only
 the sender's own report then counts. The other reports must come from their authors or from a node with the

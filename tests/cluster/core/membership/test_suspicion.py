@@ -361,7 +361,7 @@ def test_our_failure_report_is_withdrawn_when_the_suspect_proves_alive(sign: str
     else:
         deliver(core, 1, rumor(1, bus.MemberFact(node_id(3), 2, "10.0.0.1", 7103, 17103)))
     assert not core.peers[node_id(3)].suspected
-    for _ in range(20):
+    for _ in range(18):  # Nobody answers, so new reports follow after the node timeout.
         assert not sent(tick(core, 50), bus.FailureReports)
 
 
