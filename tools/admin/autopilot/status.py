@@ -168,9 +168,18 @@ class AutopilotStatus:
     def as_json(self) -> dict[str, Any]:
         return asdict(self) | {
             "findings": [each.as_json() for each in self.findings],
-            "problems": [{"kind": each.kind.code} | each.as_json() for each in self.problems],
+            "problems": [_as_problem(each) for each in self.problems],
             "needs_operator": bool(self.problems),
         }
+
+
+def _as_problem(finding: Finding) -> dict[str, Any]:
+    """Returns exactly the fields that a problem had in release 1.1."""
+    remedies = [
+        {"action": each.action, "command": each.command, "may_lose": each.may_lose}
+        for each in finding.remedies
+    ]
+    return {"kind": finding.kind.code, "nodes": finding.nodes, "text": finding.text, "remedies": remedies}
 
 
 def read_status(client: Client, *, with_members: bool = False) -> AutopilotStatus:
