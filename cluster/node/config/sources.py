@@ -53,7 +53,7 @@ class ConfigSources:
     @property
     def can_be_read_again(self) -> bool:
         """False for standard input, and for the pipe of a shell's `<(...)`."""
-        is_pipe = self._line.path.startswith(("/dev/fd/", "/dev/stdin", "/dev/null", "/proc/self/"))
+        is_pipe = Path(self._line.path).parent.name == "fd" or self._line.path in ("/dev/stdin", "/dev/null")
         return not (self._line.reads_stdin or is_pipe)
 
     def is_in_files(self, name: str) -> bool:
