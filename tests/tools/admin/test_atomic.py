@@ -6,6 +6,7 @@ import pytest
 
 from starling.tools.admin import subcommands
 from starling.tools.admin.client import AdminError
+from starling.tools.admin.health import reading
 from starling.tools.admin.migration import atomic, move
 from starling.tools.admin.migration.fix import fix
 from starling.tools.admin.migration.migrations import Dialect, Outcome, dialect_of, running_migrations
@@ -25,6 +26,8 @@ def fake(monkeypatch):
     found = MigratingCluster()
     monkeypatch.setattr(atomic, "_FIRST_PAUSE_S", 0)
     monkeypatch.setattr(subcommands, "Cluster", lambda address, access, **_: found.cluster(address[1]))
+    for module in (subcommands, reading):
+        monkeypatch.setattr(module, "Client", lambda address, access, **_: found.client(address))
     return found
 
 
