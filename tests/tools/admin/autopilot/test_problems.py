@@ -143,6 +143,7 @@ def test_a_lost_shard(starling):
 
 @pytest.mark.parametrize(("shards", "dead"), [(1, 1), (2, 1), (3, 2), (3, 3)])
 @pytest.mark.parametrize("acks", ["0", "1"])
+@pytest.mark.ci_cases(4)
 def test_no_majority(starling, shards, dead, acks):
     shard = Shard(shards, cluster_write_acks=acks)
     for host in shard.hosts[:dead]:
@@ -193,6 +194,7 @@ def test_a_restarted_primary_whose_replica_has_newer_data_but_may_not_fail_over(
         ({"masterauth": "PASSWORD"}, "has no requirepass"),
     ],
 )
+@pytest.mark.ci_cases(1)
 def test_founding_names_the_reason_why_the_replicas_are_refused(starling, monkeypatch, settings, cause):
     monkeypatch.setenv("REDISCLI_AUTH", "PASSWORD")
     cluster = blank_nodes(6, replicas=1, **settings)

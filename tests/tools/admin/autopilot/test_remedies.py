@@ -52,6 +52,7 @@ def refuse_sync(host):
 
 
 @pytest.mark.parametrize("cause", ["masterauth", "may not replicate", "can reach", "full syncs failed"])
+@pytest.mark.ci_cases(2)
 def test_check_fails_until_a_replica_can_sync(starling, cause):
     shard = Shard()
     shard.write()
@@ -118,6 +119,7 @@ def test_a_takeover_by_an_empty_node_is_said_to_lose_everything(starling):
 
 @pytest.mark.parametrize("kind", [Unsharded, Shard])
 @pytest.mark.parametrize("dead", [1, 2])
+@pytest.mark.ci_cases(2)
 def test_starting_the_named_nodes_ends_an_outage(starling, kind, dead):
     cluster = kind(cluster_replica_no_failover="yes", **AOF)
     cluster.write()
@@ -141,6 +143,7 @@ def test_starting_the_named_nodes_ends_an_outage(starling, kind, dead):
         (ENDLESS, "SHUTDOWN NOSAVE"),
     ],
 )
+@pytest.mark.ci_cases(3)
 def test_a_busy_node_is_checked_and_its_script_ends_as_advised(starling, kind, script, command):
     cluster = kind(cluster_sick_failover="no", busy_reply_threshold="50")
     cluster.write()

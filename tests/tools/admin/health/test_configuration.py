@@ -205,6 +205,7 @@ def test_a_node_without_a_majority_may_be_outdated(console):
     ("appendonly", "save", "saves_first"),
     [("yes", "8 1", False), ("yes", "8 1", True), ("yes", "", False), ("no", "8 1", True)],
 )
+@pytest.mark.ci_cases(2)
 def test_first_aid_for_full_disks_lasts_and_is_reported_until_it_is_undone(
     starling, appendonly, save, saves_first
 ):

@@ -20,6 +20,7 @@ def test_a_healthy_cluster_has_no_findings(starling, kind):
 
 @pytest.mark.parametrize("directive", ["cluster_write_acks", "min_replicas_to_write"])
 @pytest.mark.parametrize("waited_ms", [100, 2 * TIMEOUT_MS])
+@pytest.mark.ci_cases(2)
 def test_a_shard_whose_only_replica_is_dead_needs_an_operator(starling, directive, waited_ms):
     shard = Shard(**{directive: "1"})
     operator = Operator(starling, shard)
@@ -61,6 +62,7 @@ def test_one_more_replica_ends_the_warning_about_write_acks(starling):
 
 @pytest.mark.parametrize("acks", ["0", "1"])
 @pytest.mark.parametrize("link", ["established", "closed", "blocked for the tool too"])
+@pytest.mark.ci_cases(3)
 def test_a_blocked_client_port_is_named(starling, acks, link):
     shard = Shard(cluster_write_acks=acks)
     operator = Operator(starling, shard)

@@ -28,6 +28,7 @@ def test_a_port_that_is_blocked_under_writes(starling, waited_ms):
 
 @pytest.mark.parametrize("fault", ["read-only", "hanging-fsync"])
 @pytest.mark.parametrize(("kind", "code"), [(Unsharded, "no-majority"), (Shard, "no-successor")])
+@pytest.mark.ci_cases(2)
 def test_an_election_that_a_node_cannot_save(starling, kind, code, fault):
     cluster = kind(cluster_sick_failover="yes")
     primary = cluster.primary

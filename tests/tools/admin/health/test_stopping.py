@@ -309,6 +309,7 @@ def test_writes_need_their_replicas_after_the_stop(operate, directive):
 
 
 @pytest.mark.parametrize("role", [0, 1], ids=["primary", "replica"])
+@pytest.mark.ci_cases(1)
 def test_a_spare_restores_writes_only_under_a_running_autopilot(starling, operate, role):
     cluster, operator = operate(managed(7, **ACKS))
     host = pair_in(cluster)[role]
