@@ -161,6 +161,8 @@ class CommandDispatch:
             case reports.KeysLoaded() if not (management.retired_id or management.saved.is_released):
                 self._to.atomic.trim_outdated(command.slots)
                 self._to.setslot.keys_loaded(command)
+            case reports.NodesListed():
+                self._to.bursts.reveal()
             case reports.MarksLoaded():
                 self._to.slot_failover.marks_loaded()
                 self._to.atomic.inherit_replicated()

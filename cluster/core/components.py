@@ -32,6 +32,7 @@ from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.failover.voter_state import VoterStates
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
+from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.health import Health
@@ -83,11 +84,12 @@ class Components:
         self.gossip = Gossip(
             env, outbox, members, self.stats, self.rumor_trace, self.round_trip, self._merge_rumor
         )
+        self.bursts = ClaimBursts(env, outbox, members, self.gossip)
         self.anti_entropy = AntiEntropy(
-            env, outbox, members, self.stats, self.round_trip, self.gossip, self.merge
+            env, outbox, members, self.stats, self.round_trip, self.gossip, self.bursts, self.merge
         )
         slot_states = TemporaryStates()
-        self.announcer = Announcer(env, outbox, members, self.gossip, slot_states)
+        self.announcer = Announcer(env, outbox, members, self.gossip, self.bursts, slot_states)
 
         probe_listener = ProbeListener(
             acked=self._acked,
@@ -241,6 +243,7 @@ class Components:
         """
         timed_components = (
             self.gossip,
+            self.bursts,
             self.discovery,
             self.membership,
             self.prober,
@@ -386,9 +389,13 @@ class Components:
         return is_news
 
     def _merge_claim(self, fact: bus.ClaimFact) -> bool:
+        if (peer := self._state.members.peers.get(fact.node_id)) is None:
+            return False
+        before = peer.claim_fact()
         is_news = self.slots.merge(fact)
         if is_news:
-            self.slot_failover.claim_changed(self._state.members.peers[fact.node_id])
+            self.bursts.claim_merged(before, fact)
+            self.slot_failover.claim_changed(peer)
         return is_news
 
     def _merge_rumor(self, fact: bus.Fact, source: Peer) -> bool:

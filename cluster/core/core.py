@@ -263,6 +263,11 @@ class Core:
         """Whether this node is a replica only because a reshard took its last slots."""
         return self.me.is_replica and self.me.primary_id == self._components.slots.drained_to
 
+    @property
+    def may_hide_slots(self) -> bool:
+        """Whether members may lack this node's latest slots, because a reshard shares its rumors."""
+        return self._components.bursts.may_hide_slots
+
     def was_taken_back(self, slot: int) -> bool:
         """Returns whether this node imported the slot and the source shard has since won it back."""
         return self._components.slots.taken_back(1 << slot)
@@ -270,7 +275,7 @@ class Core:
     @property
     def open_rumors(self) -> int:
         """The number of rumors that this node has yet to send or is awaiting acks for."""
-        return self._components.gossip.open_rumors
+        return self._components.gossip.open_rumors + (self._components.bursts.deadline_ms() is not None)
 
     @property
     def round_trip_ms(self) -> float:

@@ -124,6 +124,11 @@ class MarksReplicated:
 
 
 @value
+class NodesListed:
+    """Reports that a client has run CLUSTER NODES while members may lack this node's latest slots."""
+
+
+@value
 class KeysLoaded:
     """Reports which slots contain keys, so that keys in slots that this node does not own can be made
     reachable.
@@ -177,6 +182,7 @@ ServerReport: TypeAlias = (
     | MarksChanged
     | MarksLoaded
     | MarksReplicated
+    | NodesListed
     | KeysLoaded
     | ConnectionRefused
     | HostnameResolved

@@ -11,6 +11,7 @@ from starling.cluster.commands.cluster.members import core_of, text
 from starling.cluster.core import client_addresses
 from starling.cluster.core.core import Core
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.server_reports import NodesListed
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Host
 from starling.cluster.spec.client_origin import ClientOrigin
@@ -59,7 +60,10 @@ def cluster_myshardid(ctx: Context) -> Reply:
 )
 def cluster_nodes(ctx: Context) -> Reply:
     """Lists the known nodes, one per line."""
-    return Verbatim(core_of(ctx).queries.nodes_text(ctx.session.origin).encode())
+    core = core_of(ctx)
+    if core.may_hide_slots:
+        core.execute(core.now_ms, NodesListed())
+    return Verbatim(core.queries.nodes_text(ctx.session.origin).encode())
 
 
 @command(

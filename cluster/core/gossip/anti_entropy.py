@@ -31,6 +31,7 @@ from dataclasses import dataclass
 from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.data.view_hash import is_count, part_bounds, parts_for
 from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
@@ -49,6 +50,8 @@ from starling.protocol.gossip.messages import (
 )
 
 PULL_PERIOD_MS = 300
+RESHARD_PULL_PERIOD_MS = 3000
+"""The period during a reshard, in which views always differ. It does not apply while a member is failing."""
 DIFFERENCE_MIN_MS = 100
 """How long other nodes' views of the cluster must differ from ours before this node reconciles with one.
 
@@ -82,6 +85,7 @@ class AntiEntropy:
     _stats: GossipStats
     _round_trip: RoundTrip
     _gossip: Gossip
+    _bursts: ClaimBursts
     _merge: Callable[[Fact, Peer], bool]
 
     def __post_init__(self) -> None:
@@ -116,7 +120,9 @@ class AntiEntropy:
         wait_ms = TRIPS_MIN * self._round_trip.timeout_ms(1)
         has_lasted = now_ms - self._differing_since_ms >= max(DIFFERENCE_MIN_MS, wait_ms)
         differs = self._away or (self._differences >= DIFFERENCES_MIN and has_lasted)
-        if (self._is_standing(view) or differs) and now_ms - self._pulled_ms >= max(PULL_PERIOD_MS, wait_ms):
+        is_expected = self._bursts.is_resharding and not (self._away or self._members.failing)
+        period_ms = RESHARD_PULL_PERIOD_MS if is_expected else PULL_PERIOD_MS
+        if (self._is_standing(view) or differs) and now_ms - self._pulled_ms >= max(period_ms, wait_ms):
             self.pull(peer)
 
     def _is_standing(self, view: int) -> bool:

@@ -31,8 +31,7 @@ Failure handling:
 
 Bursts are rate limited, for example when half of a cluster fails. With more than BUSY_RUMORS new rumors in a
 period, a node forwards only every GATHER_MS. It also starts all its own rumors at the same point of the ring,
-so that rumors that arrive together are forwarded together. A key-by-key reshard changes a node's claim with
-every slot, so a node with more than BUSY_CLAIMS changes in a row gossips only its latest claim once a period.
+so that rumors that arrive together are forwarded together. claim_bursts.py limits the rumors of a reshard.
 
 Anti-entropy repairs what rumors miss (anti_entropy.py). A rumor ends when its whole duty is acked or given
 up, and at the latest after 2*ceil(log2 N) periods (but no fewer than PERIODS_MIN).
@@ -73,7 +72,6 @@ from starling.protocol.gossip.messages import (
 PERIOD_MS = 100
 PERIODS_MIN = 10
 BUSY_RUMORS = 16
-BUSY_CLAIMS = 8
 GATHER_MS = 20
 SENDS_BEFORE_TAKE_OVER = 3
 SENDS_MAX = 5
@@ -167,8 +165,6 @@ class Gossip:
         one. It is used to detect bursts.
         """
         self._held_until_ms = 0
-        self._claims_in_a_row = 0
-        """How many of our own claims have each replaced one that was still being gossiped."""
 
     @property
     def open_rumors(self) -> int:
@@ -189,10 +185,8 @@ class Gossip:
         current = self._current(key)
         if current is not None and current.fact.version >= fact.version:
             return
-        if self._is_own_claim(fact):
-            self._claims_in_a_row = 0 if current is None else self._claims_in_a_row + 1
         if current is not None and current.is_unsent and not has and not current.has:
-            # During a reshard a claim can change many times before it is first sent, so update it in place.
+            # On a busy node a fact can change many times before it is first sent, so update it in place.
             current.fact = fact
             self._count_started(1)
             return
@@ -229,15 +223,6 @@ class Gossip:
     def _is_busy(self) -> bool:
         self._count_started(0)
         return max(self._started) > BUSY_RUMORS
-
-    def _is_own_claim(self, fact: Fact) -> bool:
-        return isinstance(fact, ClaimFact) and fact.node_id == self._me.node_id
-
-    def _is_resharding(self) -> bool:
-        """Returns whether one of a rapid series of our own claims is waiting to be sent."""
-        return self._claims_in_a_row > BUSY_CLAIMS and any(
-            spreading.is_unsent and self._is_own_claim(spreading.fact) for spreading, _ in self._open
-        )
 
     def _sweep(self) -> None:
         """Drops the gossip updates whose time for spreading is over. It scans at most once a second."""
@@ -425,9 +410,7 @@ class Gossip:
         """Sends the queued gossip updates, batching several into each datagram."""
         if not self._open or self._env.now_ms < self._held_until_ms:
             return
-        if self._is_resharding():
-            self._held_until_ms = self._env.now_ms + PERIOD_MS
-        elif self._is_busy():
+        if self._is_busy():
             me = self._me.node_id
             has_others_news = any(spreading.fact.node_id != me for spreading, _ in self._open)
             self._held_until_ms = self._env.now_ms + (GATHER_MS if has_others_news else PERIOD_MS)

@@ -7,6 +7,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.data.slot_transitions import TemporaryStates
+from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.slotset import without
@@ -29,6 +30,7 @@ class Announcer:
     _outbox: parts.Outbox
     _members: parts.Members
     _gossip: Gossip
+    _bursts: ClaimBursts
     _slot_states: TemporaryStates
 
     def __post_init__(self) -> None:
@@ -92,6 +94,4 @@ class Announcer:
         me = self._me
         self._members.set_my_claims(without(me.claims, self._slot_states.unclaimable(me.config_epoch)))
         self.raise_incarnation(above, claims=True)
-        self._gossip.spread(me.claim_fact())
-        # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.
-        self._gossip.spread(me.member_fact())
+        self._bursts.announce()

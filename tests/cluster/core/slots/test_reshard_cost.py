@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from starling.cluster.core.admin_commands import AddSlots, SetSlotNode
 from starling.cluster.core.effects import Address, Persist
-from starling.cluster.core.gossip.dissemination import BUSY_CLAIMS, PERIOD_MS
+from starling.cluster.core.gossip.claim_bursts import BUSY_CLAIMS, HOLD_MS
 from starling.cluster.core.state.outbox import SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact, MemberFact, Rumor, Rumors
@@ -26,12 +26,13 @@ def effects_of(core, commands, then_ms):
 
 def test_a_series_of_claims_is_gossiped_once_a_period_and_ends_with_the_latest():
     core = make_core()
+    core.settings.node_timeout_ms = 15_000
     add_member(core, 1, slots=range(100, 200), epoch=4)
-    effects = effects_of(core, [AddSlots((slot,)) for slot in range(50)], PERIOD_MS)
+    effects = effects_of(core, [AddSlots((slot,)) for slot in range(50)], HOLD_MS)
     facts = [rumor.fact for each in sent(effects, Rumors) for rumor in each.message.rumors]
     claims = {fact.slots for fact in facts if isinstance(fact, ClaimFact) and fact.node_id == core.me.node_id}
     assert core.me.claims in claims
-    assert len(claims) <= BUSY_CLAIMS + 3 + 50 * STEP_MS // PERIOD_MS
+    assert len(claims) <= BUSY_CLAIMS + 3 + 50 * STEP_MS // HOLD_MS
 
 
 def test_slots_that_move_between_other_nodes_share_a_write():
