@@ -36,10 +36,10 @@ class Identity:
 
     def members_have_check(self) -> bool:
         """Returns whether any running member would answer an IdCheck, so that silence proves nothing."""
-        known = [peer for peer in self._members.others if peer.capabilities is not None]
+        known = {peer.capabilities for peer in self._members.others if peer.capabilities is not None}
         if not known:
             return self._members_had_check and bool(self._members.others)
-        return all(peer.supports(Capability.ID_CHECK) for peer in known)
+        return all(Capability.ID_CHECK in capabilities for capabilities in known)
 
     def yield_to(self, address: str) -> None:
         self.holder_address, self.is_confirmed = address, False

@@ -34,6 +34,8 @@ class SetslotBatch(Wait):
         super().__init__(WaitReason.PEERS)
         self.session = session
         self.commands: list[Setslot] = []
+        self.is_pipelined = False
+        """Whether several commands wait, so that the replicas are asked again after the last one."""
         self._is_filling = False
         self._first: list[bytes] = session.context.argv
 

@@ -136,6 +136,10 @@ class OpenSlots:
         if not isinstance(batch := session.waiting, SetslotBatch):
             batch = session.waiting = SetslotBatch(session)
             self._batches.append(batch)
+            # The request shares its packet with the new state, so each replica wakes up only once.
+            self._server.replication.ask_for_acks()
+        elif not batch.is_pipelined:
+            batch.is_pipelined = True
             self._world.call_at(self._world.now_ms(), self._server.replication.ask_for_acks)
         batch.commands.append(request)
         return LATER

@@ -60,6 +60,8 @@ class StrayKeys:
         if core is None or not self._server.is_sharded:
             return
         filled = list(filter(self._server.databases[0].slot_count, slots))
+        if not filled:
+            return
         wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
         core.execute(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
         if any(map(core.owners.id_of, filled)):
