@@ -275,7 +275,7 @@ class Core:
     @property
     def open_rumors(self) -> int:
         """The number of rumors that this node has yet to send or is awaiting acks for."""
-        return self._components.gossip.open_rumors + (self._components.bursts.deadline_ms() is not None)
+        return self._components.gossip.open_rumors + self._components.bursts.is_held
 
     @property
     def round_trip_ms(self) -> float:

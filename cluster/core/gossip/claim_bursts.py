@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from starling.cluster.core.gossip.dissemination import BITMAP_MEMBERS, PERIOD_MS, Gossip
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import ClaimFact
+from starling.protocol.gossip.slotset import without
 
 BUSY_CLAIMS = 4
 """How many changes of slots in a row are gossiped at once."""
@@ -20,6 +21,8 @@ HOLD_MS = 400
 """The time between the rumors of a burst. It must stay well below OVERRIDE_MS, after which the other
 primaries undo a SETSLOT NODE that no claim has confirmed.
 """
+RELEASE_HOLD_MS = 1000
+"""The same for a source. It drops only slots that the target's claim has won, so no owner changes."""
 
 
 @dataclass(slots=True)
@@ -46,8 +49,8 @@ class ClaimBursts:
         self._me = self._members.me
         self._own, self._others = _Burst(), _Burst()
         self._latest = self._me.claim_fact()
-        self._held_until_ms = self._revealed_version = 0
-        self._is_held = False
+        self._spread_ms = self._revealed_version = 0
+        self.is_held = self._has_gained = False
 
     @property
     def is_resharding(self) -> bool:
@@ -67,12 +70,13 @@ class ClaimBursts:
         """Gossips this node's new claim, now or with the next rumor of its burst."""
         now_ms = self._env.now_ms
         before, self._latest = self._latest, self._me.claim_fact()
+        self._has_gained |= bool(without(self._latest.slots, before.slots))
         if _moves_only_slots(before, self._latest):
             self._own.count(now_ms)
         else:
             self._own = _Burst()
-        self._is_held = self._own.is_active(now_ms) and now_ms < self._held_until_ms
-        if not self._is_held:
+        self.is_held = self._own.is_active(now_ms) and now_ms < self._held_until_ms
+        if not self.is_held:
             self._spread()
 
     def reveal(self) -> None:
@@ -86,18 +90,23 @@ class ClaimBursts:
             self._outbox.send_claim(peer, self._me)
 
     def deadline_ms(self) -> int | None:
-        return self._held_until_ms if self._is_held else None
+        return self._held_until_ms if self.is_held else None
 
     def tick(self) -> None:
-        if self._is_held and self._env.now_ms >= self._held_until_ms:
+        if self.is_held and self._env.now_ms >= self._held_until_ms:
             self._spread()
 
+    @property
+    def _held_until_ms(self) -> int:
+        settings, hold_ms = self._env.settings, HOLD_MS if self._has_gained else RELEASE_HOLD_MS
+        if settings.write_acks:
+            # Voters do not renew the read lease of a source that still claims slots which it has given away.
+            hold_ms = PERIOD_MS
+        # The members should have the claim before they can replace the other side of the move.
+        return self._spread_ms + min(hold_ms, settings.node_timeout_ms // 3)
+
     def _spread(self) -> None:
-        # The voters do not renew the read lease of a source that still claims slots which it has given away.
-        hold_ms = PERIOD_MS if self._env.settings.write_acks else HOLD_MS
-        # A short node timeout must not expire while members wait for our new incarnation.
-        hold_ms = min(hold_ms, self._env.settings.node_timeout_ms // 5)
-        self._is_held, self._held_until_ms = False, self._env.now_ms + hold_ms
+        self.is_held, self._has_gained, self._spread_ms = False, False, self._env.now_ms
         self._gossip.spread(self._me.claim_fact())
         # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.
         self._gossip.spread(self._me.member_fact())

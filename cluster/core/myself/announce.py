@@ -10,6 +10,7 @@ from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.state import parts
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import without
 
 INCARNATIONS_AHEAD = 1000
@@ -29,6 +30,7 @@ class Announcer:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
+    _replication: parts.Replication
     _gossip: Gossip
     _bursts: ClaimBursts
     _slot_states: TemporaryStates
@@ -75,19 +77,24 @@ class Announcer:
         self.raise_incarnation(above)
         self._gossip.spread(self._me.member_fact())
 
-    def claim(self, above: int = 0) -> None:
+    def claim(self, above: int = 0, *, is_streamed: bool = False) -> None:
         """Announces this node's role, config epoch and slots to all members.
 
         They are saved first. Otherwise a node could be killed and restart without a slot that others saw it
         claim, which would leave the slot without an owner.
 
         Our replicas get the claim directly, because rumors may be delayed for batching, and a replica takes
-        over only the slots that it knows about.
+        over only the slots that it knows about. `is_streamed` means that the replication stream carries the
+        claim too. That is enough for a claim that is held back, because SETSLOT awaits the replicas' acks.
         """
         self._outbox.save(now=True)
         self.claim_unsaved(above)
+        is_enough = is_streamed and self._bursts.is_held and not self._env.settings.write_acks
+        online = self._replication.online_replicas if is_enough else ()
         for replica_id in self._members.replica_index.of(self._me.node_id):
-            self._outbox.send_claim(self._members.peers[replica_id], self._me)
+            replica = self._members.peers[replica_id]
+            if replica_id not in online or not replica.supports(Capability.SLOT_FAILOVER):
+                self._outbox.send_claim(replica, self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
         """Gossips our role, config epoch and slots before saving them. This is safe if no slot was added."""

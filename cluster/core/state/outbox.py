@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from starling.cluster.core.effects import Address, Effect, Persist, Send, Trace
+from starling.cluster.core.effects import Address, Effect, Persist, Send, ServingChanged, Trace
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
 from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
@@ -60,7 +60,12 @@ class Outbox:
         self._persist_at: int | None = None
 
     def emit(self, effect: Effect) -> None:
-        self.effects.append(effect)
+        # One slot change reports this several times in a row, and each makes the server recheck its clients.
+        if type(effect) is not ServingChanged or not self._ends_with(effect):
+            self.effects.append(effect)
+
+    def _ends_with(self, effect: Effect) -> bool:
+        return len(self.effects) > self._effects_seen and self.effects[-1] == effect
 
     def emit_first(self, effect: Effect) -> None:
         """Queues an effect ahead of the others of this input, which may let postponed requests run."""
