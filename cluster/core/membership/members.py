@@ -436,7 +436,10 @@ class Membership:
 
     def _update(self, peer: Peer, fact: MemberFact, host: str) -> None:
         before = peer.host, peer.port, peer.tls_port
-        peer.incarnation = fact.incarnation
+        is_first, peer.incarnation = peer.incarnation <= 0, fact.incarnation
+        # A reshard raises the incarnation with each claim, but nodes.conf does not store it.
+        if is_first or peer.no_address or peer.host != host or peer.member_fact() != fact:
+            self._outbox.save()
         peer.host = host or peer.host
         peer.port = fact.port
         peer.tls_port = fact.tls_port
@@ -445,7 +448,6 @@ class Membership:
         peer.hostname = fact.hostname
         peer.no_failover = fact.no_failover
         self._members.rehash(peer)
-        self._outbox.save()
         if (peer.host, peer.port, peer.tls_port) != before:
             address = peer.client_address
             text = f"Address updated for node {peer.node_id}, now {address}"
