@@ -45,7 +45,7 @@ class ConfigWriter:
         self._text, self._data = "", b""
         self._wait_for_save: Wait | None = None
         self._wait_for_recent: Wait | None = None
-        self._is_writing_recent = False
+        self._is_writing_recent = self._is_burst = self._must_retire = False
         self._recent = self._burst_ends_ms = 0
         self._timer: Timer | None = None
         self._is_stopped = False
@@ -60,10 +60,13 @@ class ConfigWriter:
 
     def write(self, text: str, *, durable: bool, skips_recent: bool, delay_ms: int) -> None:
         """Records a version. A timer starts its save, after `delay_ms` unless something waits for it."""
+        if self._must_retire:
+            self._must_retire = False
+            self._cancel_timer()
         self.written += 1
         required, self.required = self.required, self.written
         self._text, self._data = text, add_version(text, Version(self._run_id, self.written, self.saved))
-        is_burst = self._world.now_ms() < self._burst_ends_ms
+        is_burst = self._is_burst = self._world.now_ms() < self._burst_ends_ms
         try:
             # The file of the previous process may be the only one with what we have loaded.
             if self.saved and not skips_recent and self._await_recent():
@@ -121,6 +124,8 @@ class ConfigWriter:
             (self._wait_for_save or self._begin())(timeout_ms)
 
     def stop(self) -> None:
+        if self._must_retire:
+            self._retire_recent()
         self._is_stopped = True
         self._cancel_timer()
         self._await_recent()
@@ -150,6 +155,14 @@ class ConfigWriter:
             delay_ms = max(SYNC_DELAY_MS, min(self.last_ms, _IDLE_MAX_MS)) if self.is_durable else 0
             self._schedule(SYNC_DELAY_MS if error else delay_ms, self._begin)
         self._on_ended(error)
+        if self._is_burst and self.saved == self.written and not self._is_stopped:
+            self._must_retire = True  # The next slot of a reshard would overwrite the record at once.
+            self._schedule(SYNC_DELAY_MS, self._retire_after_burst)
+        else:
+            self._retire_recent()
+
+    def _retire_after_burst(self) -> None:
+        self._timer, self._must_retire = None, False
         self._retire_recent()
 
     def _schedule(self, delay_ms: int, action: Callable[[], object]) -> None:

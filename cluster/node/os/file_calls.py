@@ -14,6 +14,7 @@ from typing import Protocol
 
 from starling.cluster.node.os.descriptors import open_file
 from starling.cluster.node.os.system import swap_names, sync_data, sync_file
+from starling.cluster.node.os.threads import Threads
 
 _SYNCED_SIZE = "user.starling.synced"
 _WAIT_INTERVAL_S = 0.02
@@ -83,6 +84,7 @@ class OsFileCalls:
 
     def __init__(self) -> None:
         self._thread = _ThreadState()
+        self._threads = Threads()
         self._pid = 0
         self._on_wait: Callable[[int], bool] | None = None
 
@@ -197,6 +199,6 @@ class OsFileCalls:
             work()
 
         try:
-            threading.Thread(target=run, name="fsync", daemon=True).start()
+            self._threads.run(run)
         except (RuntimeError, MemoryError):
             work()  # A pause is better than a skipped fsync.
