@@ -8,7 +8,8 @@ has caused a failover meanwhile.
 from __future__ import annotations
 
 import threading
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
+from itertools import takewhile
 
 from starling.protocol.data_check import OPTION
 from starling.tools.admin.client import AdminError, Client, info
@@ -113,6 +114,47 @@ def slot_move(cluster, random):
 
 
 @contextmanager
+def key_by_key_move(cluster, random):
+    """Moves one slot after another with redis-cli's commands, until the cut. Each slot has keys."""
+    source, *others = sorted(cluster.primaries(), key=lambda node: -len(own_view(node.admin).slots))
+    random.shuffle(others)
+    slots = sorted(own_view(source.admin).slots)
+    counts = source.admin.pipeline([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots])
+    slots = [slot for slot, count in zip(slots, counts, strict=True) if count]
+    random.shuffle(slots)
+    aimed_slot, is_under_way, ending = random.choice(slots[:10]), threading.Event(), threading.Event()
+
+    def move_slots():
+        with ExitStack() as stack, suppress(AdminError):
+            addresses = [node.admin.address for node in (source, *others)]
+            clients = [stack.enter_context(closing(Client(each, timeout_s=3))) for each in addresses]
+            while not ending.is_set():
+                for slot in takewhile(lambda _: not ending.is_set(), slots):
+                    if slot == aimed_slot:
+                        is_under_way.set()
+                    _move_slot(slot, *clients)
+                clients[:2] = clients[1], clients[0]
+
+    (thread := threading.Thread(target=move_slots)).start()
+    try:
+        yield [source, others[0]] if is_under_way.wait(_TIMEOUT_S) else []
+    finally:
+        ending.set()
+        thread.join()
+        cluster.needs_fix = True
+
+
+def _move_slot(slot, source, target, *others):
+    source_id, target_id = source.text("CLUSTER", "MYID"), target.text("CLUSTER", "MYID")
+    target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source_id)
+    source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target_id)
+    while keys := source.call("CLUSTER", "GETKEYSINSLOT", slot, 10):
+        source.call("MIGRATE", *target.address, "", 0, 2000, "KEYS", *keys)
+    for client in (target, source, *others):
+        client.call("CLUSTER", "SETSLOT", slot, "NODE", target_id)
+
+
+@contextmanager
 def recovery(cluster, random):
     """The power fails again while the nodes recover from a cut."""
     with _until_one_of(
@@ -124,4 +166,4 @@ def recovery(cluster, random):
 
 
 _IN_ANY_CLUSTER = (election, shared_change, rewrite, full_sync, save, fail_mark, recovery)
-AIMS = {"unsharded": _IN_ANY_CLUSTER, "sharded": (slot_move, *_IN_ANY_CLUSTER)}
+AIMS = {"unsharded": _IN_ANY_CLUSTER, "sharded": (slot_move, *_IN_ANY_CLUSTER, key_by_key_move)}

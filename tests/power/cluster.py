@@ -15,9 +15,11 @@ from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from starling.testing import Cluster, Node
+from starling.tools.admin.client import show
 from starling.tools.admin.common.waiting import when_loaded
 from starling.tools.admin.members.form import own_view
 from starling.tools.admin.nodes.replicas import in_sync_replicas
+from starling.tools.cli import main
 from starling.tools.testing.writes import Writes
 from starling.tools.up.node_dir import NodeDir
 from tests.power.disk import Disk
@@ -63,6 +65,8 @@ class PoweredCluster(Cluster):
         self.users: set[bytes] = set()
         """The shared users whose creation was answered."""
         self.acknowledged = 0
+        self.needs_fix = False
+        """Whether the cut has interrupted a key-by-key move, which leaves its slot open as on Redis."""
         self._filesystem = filesystem
         self._disks: dict[Node, Disk] = {}
         self._off: list[Node] = []
@@ -146,11 +150,18 @@ class PoweredCluster(Cluster):
                 yield
                 self.power_on(*self.nodes)
                 assert self._node_ids() == self._ids, "a node has a new id"
+                if self.needs_fix:
+                    until("the open slot to be fixed", self._fix, TIMEOUT_S)
                 self._wait_for_all_copies()
             self._check(writes)
         except BaseException as error:
             error.add_note(f"The logs are in {self.folder}\n{self.event_log.text()}")
             raise
+
+    def _fix(self) -> bool:
+        self.wait_ok(TIMEOUT_S)
+        self.needs_fix = self.has_open_slots() and main(["fix", show(self.nodes[0].admin.address)]) != 0
+        return not self.needs_fix
 
     def resyncs(self) -> tuple[int, int]:
         """Returns how many partial resyncs and how many full syncs the nodes have begun."""

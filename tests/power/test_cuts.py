@@ -19,8 +19,10 @@ from tests.support.waiting import until
 CUTS = int(os.environ.get("STARLING_POWER_CUTS", "0"))
 """The number of cuts on each filesystem, half of them in each shape of cluster."""
 SEED = os.environ.get("STARLING_POWER_SEED", "0")
-ALL_CASES = [(filesystem, shape) for filesystem in FILESYSTEMS for shape in SHAPES]
-CASES = ALL_CASES if CUTS else [("ext4", "sharded"), ("xfs", "unsharded")]
+AIM = os.environ.get("STARLING_POWER_AIM")
+CHOSEN_AIMS = {shape: [aim for aim in aims if AIM in (None, aim.__name__)] for shape, aims in AIMS.items()}
+ALL_CASES = [(filesystem, shape) for filesystem in FILESYSTEMS for shape in SHAPES if CHOSEN_AIMS[shape]]
+CASES = ALL_CASES if CUTS or AIM else [("ext4", "sharded"), ("xfs", "unsharded")]
 CUTS_PER_CASE = (CUTS + 1) // 2 or 2
 
 
@@ -62,7 +64,7 @@ def test_aimed_cuts_lose_nothing_and_need_no_operator(tmp_path, filesystem, shap
     random = Random(f"{SEED} {filesystem} {shape}")
     with PoweredCluster(tmp_path, filesystem, shape) as cluster:
         partial_before, full_before = cluster.resyncs()
-        for number, aim in enumerate(islice(cycle(AIMS[shape]), CUTS_PER_CASE), 1):
+        for number, aim in enumerate(islice(cycle(CHOSEN_AIMS[shape]), CUTS_PER_CASE), 1):
             began_s = time.monotonic()
             count = cut_once(cluster, aim, random) or cut_once(cluster, aim, random)
             assert count, f"missed the {aim.__name__} twice\n{cluster.event_log.text()}"
