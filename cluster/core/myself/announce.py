@@ -4,6 +4,7 @@ which versions the announcement as in SWIM.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from starling.cluster.core.data.slot_transitions import TemporaryStates
@@ -95,6 +96,17 @@ class Announcer:
             replica = self._members.peers[replica_id]
             if replica_id not in online or not replica.supports(Capability.SLOT_FAILOVER):
                 self._outbox.send_claim(replica, self._me)
+
+    def tell_sources(self, source_ids: Iterable[str]) -> None:
+        """Sends a claim that is held back to the shards from which it takes slots.
+
+        If this node went down before the rumor, a replica there could inherit those slots with a greater
+        config epoch, and this node would delete their keys when it returns.
+        """
+        if self._bursts.is_held:
+            for source in filter(None, map(self._members.get, sorted(source_ids))):
+                for peer in (source, *self._members.replicas_of(source.node_id)):
+                    self._outbox.send_claim(peer, self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
         """Gossips our role, config epoch and slots before saving them. This is safe if no slot was added."""
