@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import islice
 
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.claim_bursts import ClaimBursts
@@ -101,12 +102,17 @@ class Announcer:
         """Sends a claim that is held back to the shards from which it takes slots.
 
         If this node went down before the rumor, a replica there could inherit those slots with a greater
-        config epoch, and this node would delete their keys when it returns.
+        config epoch, and this node would delete their keys when it returns. One other primary gets the claim
+        too, in case both shards go down. Anti-entropy then spreads it.
         """
-        if self._bursts.is_held:
-            for source in filter(None, map(self._members.get, sorted(source_ids))):
-                for peer in (source, *self._members.replicas_of(source.node_id)):
-                    self._outbox.send_claim(peer, self._me)
+        if not self._bursts.is_held:
+            return
+        members = self._members
+        for source in filter(None, map(members.get, sorted(source_ids))):
+            others = (peer for peer in members.others if peer.owned and peer is not source)
+            witness = islice((peer for peer in others if not peer.failing), 1)
+            for peer in (source, *members.replicas_of(source.node_id), *witness):
+                self._outbox.send_claim(peer, self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
         """Gossips our role, config epoch and slots before saving them. This is safe if no slot was added."""

@@ -23,7 +23,10 @@ def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down():
         assert source.call("MIGRATE", target.host, str(target.port), key, "0", "1000") == OK
         for host in (target, source, other):
             assert host.call("CLUSTER", "SETSLOT", slot, "NODE", target.node_id) == OK
+    target_id = target.node_id
     target.crash()
+    # Another shard must know too, in case the source's whole shard goes down.
+    assert other.core.peers[target_id].claims >> int(slot) & 1
     assert successor.call("CLUSTER", "FAILOVER", "TAKEOVER") == OK
     cluster.until(lambda: not owns_slots(source), 10_000)
     target.start()
