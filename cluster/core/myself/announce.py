@@ -6,7 +6,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import islice
 
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.claim_bursts import ClaimBursts
@@ -98,20 +97,17 @@ class Announcer:
             if replica_id not in online or not replica.supports(Capability.SLOT_FAILOVER):
                 self._outbox.send_claim(replica, self._me)
 
-    def tell_sources(self, source_ids: Iterable[str]) -> None:
-        """Sends a claim that is held back to the shards from which it takes slots.
+    def send_held_claim(self, source_ids: Iterable[str]) -> None:
+        """Sends a claim that is held back to all who would take part in a failover of the slots' sources.
 
-        If this node went down before the rumor, a replica there could inherit those slots with a greater
-        config epoch, and this node would delete their keys when it returns. One other primary gets the claim
-        too, in case both shards go down. Anti-entropy then spreads it.
+        If this node went down before the rumor, a replica there could otherwise inherit those slots with a
+        greater config epoch, and this node would delete their keys when it returns.
         """
         if not self._bursts.is_held:
             return
-        members = self._members
-        for source in filter(None, map(members.get, sorted(source_ids))):
-            others = (peer for peer in members.others if peer.owned and peer is not source)
-            witness = islice((peer for peer in others if not peer.failing), 1)
-            for peer in (source, *members.replicas_of(source.node_id), *witness):
+        members, ids = self._members, set(source_ids)
+        for peer in members.others:
+            if peer.owned or peer.primary_id in ids:
                 self._outbox.send_claim(peer, self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
