@@ -4,7 +4,7 @@ import math
 from collections import Counter
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from starling.cluster.core.admin_commands import BumpEpoch, Forget
@@ -130,7 +130,7 @@ def is_idle(core: Core) -> bool:
     return not core._components.gossip._open and not core._components.gossip._batches
 
 
-@settings(max_examples=8, deadline=None)
+@settings(max_examples=8, phases=[Phase.generate])  # Shrinking would take many minutes.
 @given(
     seed=st.integers(0, 1000),
     size=st.sampled_from([4, 7, 16, 33, BITMAP_MEMBERS]),
@@ -148,7 +148,9 @@ def test_no_rumor_is_sent_to_a_member_known_to_have_it_and_every_rumor_ends(
     for name in ("n1", "n2", "n1"):
         cluster.run_admin(name, BumpEpoch())
         cluster.run(3)
-    cluster.until_all(is_idle, 5000)
+    # Heavy loss keeps causing new DOUBT rumors, so the nodes may never be idle all at once.
+    for node in cluster.running():
+        cluster.until(lambda core=node.core: is_idle(core), 5000)
     assert tracker.sends >= len(cluster.running()) - 1
     assert tracker.violations == []
 
