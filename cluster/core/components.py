@@ -89,7 +89,7 @@ class Components:
             env, outbox, members, self.stats, self.round_trip, self.gossip, self.bursts, self.merge
         )
         slot_states = TemporaryStates()
-        self.announcer = Announcer(env, outbox, members, replication, self.gossip, self.bursts, slot_states)
+        self.announcer = Announcer(env, outbox, members, self.gossip, self.bursts, slot_states)
 
         probe_listener = ProbeListener(
             acked=self._acked,

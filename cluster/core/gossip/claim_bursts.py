@@ -1,7 +1,8 @@
 """Lets the slots of a key-by-key reshard, each of which changes two claims, share their rumors.
 
-Only claims that differ in nothing but their slots are held back. A new role or config epoch, as after a
-failover, ends the burst and is gossiped at once.
+Only claims that drop slots are held back. One that gains a slot is not: if the target went down before the
+members had it, a successor of the source could inherit the slot, and the target would delete its keys. A new
+role or config epoch, as after a failover, ends the burst and is gossiped at once.
 """
 
 from __future__ import annotations
@@ -17,12 +18,8 @@ BUSY_CLAIMS = 4
 """How many changes of slots in a row are gossiped at once."""
 BURST_GAP_MS = 1000
 """A burst ends after this time without a change."""
-HOLD_MS = 400
-"""The time between the rumors of a burst. It must stay well below OVERRIDE_MS, after which the other
-primaries undo a SETSLOT NODE that no claim has confirmed.
-"""
-RELEASE_HOLD_MS = 1000
-"""The same for a source. It drops only slots that the target's claim has won, so no owner changes."""
+HOLD_MS = 1000
+"""The time between a source's rumors. It drops only slots that the target has won, so no owner changes."""
 
 
 @dataclass(slots=True)
@@ -50,7 +47,7 @@ class ClaimBursts:
         self._own, self._others = _Burst(), _Burst()
         self._latest = self._me.claim_fact()
         self._spread_ms = self._revealed_version = 0
-        self.is_held = self._has_gained = False
+        self.is_held = False
 
     @property
     def is_resharding(self) -> bool:
@@ -70,12 +67,12 @@ class ClaimBursts:
         """Gossips this node's new claim, now or with the next rumor of its burst."""
         now_ms = self._env.now_ms
         before, self._latest = self._latest, self._me.claim_fact()
-        self._has_gained |= bool(without(self._latest.slots, before.slots))
+        has_gained = bool(without(self._latest.slots, before.slots))
         if _moves_only_slots(before, self._latest):
             self._own.count(now_ms)
         else:
             self._own = _Burst()
-        self.is_held = self._own.is_active(now_ms) and now_ms < self._held_until_ms
+        self.is_held = not has_gained and self._own.is_active(now_ms) and now_ms < self._held_until_ms
         if not self.is_held:
             self._spread()
 
@@ -98,7 +95,7 @@ class ClaimBursts:
 
     @property
     def _held_until_ms(self) -> int:
-        settings, hold_ms = self._env.settings, HOLD_MS if self._has_gained else RELEASE_HOLD_MS
+        settings, hold_ms = self._env.settings, HOLD_MS
         if settings.write_acks:
             # Voters do not renew the read lease of a source that still claims slots which it has given away.
             hold_ms = PERIOD_MS
@@ -106,7 +103,7 @@ class ClaimBursts:
         return self._spread_ms + min(hold_ms, settings.node_timeout_ms // 3)
 
     def _spread(self) -> None:
-        self.is_held, self._has_gained, self._spread_ms = False, False, self._env.now_ms
+        self.is_held, self._spread_ms = False, self._env.now_ms
         self._gossip.spread(self._me.claim_fact())
         # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.
         self._gossip.spread(self._me.member_fact())

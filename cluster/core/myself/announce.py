@@ -4,14 +4,12 @@ which versions the announcement as in SWIM.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import without
 
 INCARNATIONS_AHEAD = 1000
@@ -31,7 +29,6 @@ class Announcer:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
-    _replication: parts.Replication
     _gossip: Gossip
     _bursts: ClaimBursts
     _slot_states: TemporaryStates
@@ -78,37 +75,19 @@ class Announcer:
         self.raise_incarnation(above)
         self._gossip.spread(self._me.member_fact())
 
-    def claim(self, above: int = 0, *, is_streamed: bool = False) -> None:
+    def claim(self, above: int = 0) -> None:
         """Announces this node's role, config epoch and slots to all members.
 
         They are saved first. Otherwise a node could be killed and restart without a slot that others saw it
         claim, which would leave the slot without an owner.
 
         Our replicas get the claim directly, because rumors may be delayed for batching, and a replica takes
-        over only the slots that it knows about. `is_streamed` means that the replication stream carries the
-        claim too. That is enough for a claim that is held back, because SETSLOT awaits the replicas' acks.
+        over only the slots that it knows about.
         """
         self._outbox.save(now=True)
         self.claim_unsaved(above)
-        is_enough = is_streamed and self._bursts.is_held and not self._env.settings.write_acks
-        online = self._replication.online_replicas if is_enough else ()
         for replica_id in self._members.replica_index.of(self._me.node_id):
-            replica = self._members.peers[replica_id]
-            if replica_id not in online or not replica.supports(Capability.SLOT_FAILOVER):
-                self._outbox.send_claim(replica, self._me)
-
-    def send_held_claim(self, source_ids: Iterable[str]) -> None:
-        """Sends a claim that is held back to all who would take part in a failover of the slots' sources.
-
-        If this node went down before the rumor, a replica there could otherwise inherit those slots with a
-        greater config epoch, and this node would delete their keys when it returns.
-        """
-        if not self._bursts.is_held:
-            return
-        members, ids = self._members, set(source_ids)
-        for peer in members.others:
-            if peer.owned or peer.primary_id in ids:
-                self._outbox.send_claim(peer, self._me)
+            self._outbox.send_claim(self._members.peers[replica_id], self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
         """Gossips our role, config epoch and slots before saving them. This is safe if no slot was added."""

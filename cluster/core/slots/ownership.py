@@ -519,9 +519,7 @@ class Slots:
             self._states.apply(SlotEvent.DEFEND, slots)
             self._override_ends_ms = self._env.now_ms + OVERRIDE_MS
         self._members.set_my_claims(self._me.claims | slots)
-        is_marked = imported and bool(slots & slotset.from_slots(self._slot_map.replicated_marks))
-        self._announcer.claim(is_streamed=is_marked)
-        self._announcer.send_held_claim(self._slot_map.owners.among(slots))
+        self._announcer.claim()
         self.bind(slots, self._me)
 
     def _note_sources(self, slots: int) -> None:

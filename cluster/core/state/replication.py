@@ -27,7 +27,6 @@ class Replication:
         self._outbox = outbox
         self._members, self._me = members, members.me
         self.offset = self.data_age_ms = self.status_number = 0
-        self.online_replicas: tuple[str, ...] = ()
         self.link_up = True
         self.syncing = self.sync_failed = self.primary_is_comparing = self.awaits_acks = False
         self.data = data
@@ -93,7 +92,6 @@ class Replication:
         self.primary_is_comparing, self.awaits_acks = status.primary_is_comparing, status.awaits_acks
         is_complete = self.saved_data is not None and self.saved_data.is_complete
         self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
-        self.online_replicas = status.online_replicas
         self.status_number += 1
         me.link_down = self._env.settings.unsharded and is_stale
 

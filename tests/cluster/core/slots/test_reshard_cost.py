@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from starling.cluster.core.admin_commands import AddSlots, SetSlotNode
 from starling.cluster.core.effects import Address, Persist
-from starling.cluster.core.gossip.claim_bursts import BUSY_CLAIMS, HOLD_MS
+from starling.cluster.core.gossip.claim_bursts import HOLD_MS
 from starling.cluster.core.state.outbox import SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact, MemberFact, Rumor, Rumors
@@ -24,7 +24,7 @@ def effects_of(core, commands, then_ms):
     return effects
 
 
-def test_a_series_of_claims_is_gossiped_once_a_period_and_ends_with_the_latest():
+def test_a_claim_that_gains_a_slot_is_never_held_back():
     core = make_core()
     core.settings.node_timeout_ms = 15_000
     add_member(core, 1, slots=range(100, 200), epoch=4)
@@ -32,7 +32,7 @@ def test_a_series_of_claims_is_gossiped_once_a_period_and_ends_with_the_latest()
     facts = [rumor.fact for each in sent(effects, Rumors) for rumor in each.message.rumors]
     claims = {fact.slots for fact in facts if isinstance(fact, ClaimFact) and fact.node_id == core.me.node_id}
     assert core.me.claims in claims
-    assert len(claims) <= BUSY_CLAIMS + 3 + 50 * STEP_MS // HOLD_MS
+    assert len(claims) == 50
 
 
 def test_slots_that_move_between_other_nodes_share_a_write():

@@ -1,14 +1,37 @@
-"""Tests that a source's successor leaves alone the slots whose claims the target had not gossiped yet."""
+"""Tests that a source's successor leaves alone the slots that the target gained in a burst."""
 
 from itertools import count
 
+import pytest
+
+from starling.protocol.gossip.codec import decode
+from starling.protocol.gossip.messages import ClaimFact, Rumors, Update
 from starling.protocol.resp.types import OK
 from tests.cluster.node.simulated import formed_cluster, owns_slots
 
 SLOTS = 10
+RESEND_MS = 100
 
 
-def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down():
+def lose_first_claim(network, claimant, receiver, slot):
+    """Drops the first datagram that tells `receiver` of the slot's new owner."""
+    send = network.send_datagram
+
+    def filtered(data, source, target):
+        message = decode(data)
+        facts = [message.claim] if isinstance(message, Update) else []
+        facts += [rumor.fact for rumor in message.rumors] if isinstance(message, Rumors) else []
+        owners = [fact.node_id for fact in facts if isinstance(fact, ClaimFact) and fact.slots >> slot & 1]
+        if target[0] == receiver.host and claimant.node_id in owners:
+            network.send_datagram = send
+        else:
+            send(data, source, target)
+
+    network.send_datagram = filtered
+
+
+@pytest.mark.parametrize("is_lossy", [False, True])
+def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down(is_lossy):
     cluster = formed_cluster(
         4, primaries=3, cluster_node_timeout="3000", repl_diskless_sync_delay="0", appendonly="yes"
     )
@@ -18,11 +41,15 @@ def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down():
     keys = [next(stored) for _ in range(SLOTS)]
     for key in keys:
         slot = str(source.call("CLUSTER", "KEYSLOT", key))
+        if is_lossy and key == keys[-1]:
+            cluster.run(300)
+            lose_first_claim(cluster.network, target, successor, int(slot))
         assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == OK
         assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == OK
         assert source.call("MIGRATE", target.host, str(target.port), key, "0", "1000") == OK
         for host in (target, source, other):
             assert host.call("CLUSTER", "SETSLOT", slot, "NODE", target.node_id) == OK
+    cluster.run(RESEND_MS if is_lossy else 0)
     target_id = target.node_id
     target.crash()
     # Another shard must know too, in case the source's whole shard goes down.
