@@ -57,5 +57,5 @@ def test_exceptions_become_exit_codes(
     def fail(*arguments: object, **options: object) -> None:
         raise error
 
-    monkeypatch.setattr("starling.tools.admin.subcommands.Cluster", fail)
+    monkeypatch.setattr("starling.tools.admin.subcommands.Client", fail)
     assert main(["check", "127.0.0.1:1"]) == code
