@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import key_count
@@ -74,14 +75,20 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             yield kind.found([primary], unfinished_import(primary.name))
         if 0 < node.number("write_acks") == node.number("connected_slaves") >= len(report.replicas(primary)):
             at_risk.append(primary)
-    # One change of the shape serves all shards.
-    for group in filter(None, [at_risk] if report.status.is_managed else [[each] for each in at_risk]):
-        text = (
-            f"cluster-write-acks needs every replica of {names(group)}. After a failover or the loss of a "
-            "replica, such a shard refuses writes until another node has synced"
-        )
-        needed = report.of(group[0]).number("write_acks") + 1
-        yield NO_EXTRA_REPLICA.found(group, text, *_additions(report, group[0], needed))
+    if at_risk:
+        yield _no_extra_replica(report, at_risk)
+
+
+def _no_extra_replica(report: ClusterReport, primaries: list[MemberStatus]) -> Finding:
+    text = (
+        f"cluster-write-acks needs every replica of {names(primaries)}. After a failover or the loss of a "
+        "replica, such a shard refuses writes until another node has synced"
+    )
+    # Under the autopilot, all shards have the same remedy.
+    first, *rest = dict.fromkeys(
+        _addition(report, each, report.of(each).write_acks + 1) for each in primaries
+    )
+    return NO_EXTRA_REPLICA.found(primaries, text, first, *(replace(each, follows=True) for each in rest))
 
 
 def required_replicas(node: NodeReport) -> tuple[int, str]:
@@ -129,7 +136,8 @@ def _shortage(report: ClusterReport, primary: MemberStatus, reserve: int) -> Ite
     if usable + max(0, min(reserve, report.status.shape.replicas - kept)) >= needed:
         yield WRITES_AWAIT_SYNC.found([primary], f"{text}too few replicas are in sync yet")
         return
-    remedies += _additions(report, primary, needed) if kept < needed else ()
+    if kept < needed:
+        remedies.append(_addition(report, primary, needed))
     text += "; ".join(causes) or f"it has {counted(usable, 'replica')}"
     yield TOO_FEW_REPLICAS.found([primary, *others], text, *dict.fromkeys(remedies))
 
@@ -147,23 +155,21 @@ def _reserve(report: ClusterReport) -> int:
     return spares + sum(max(0, kept[each.id] - wanted.get(each.id, 0)) for each in fit)
 
 
-def _additions(report: ClusterReport, primary: MemberStatus, needed: int) -> list[Remedy]:
+def _addition(report: ClusterReport, primary: MemberStatus, needed: int) -> Remedy:
     status = report.status
     if not status.is_managed:  # Without the flag, the node would become a primary.
         command = f"starling add-node NEW-HOST:PORT {report.entry} --primary-id {primary.id}"
-        return [Remedy("Add a replica", command)]
+        return Remedy("Add a replica", command)
     if status.shape.replicas < needed:
         command = f"starling scale {report.entry} --replicas {needed}"
         if not status.revision:  # The autopilot has refused the configured shape.
             command = f"starling call {report.entry} CONFIG SET cluster-replicas {needed}"
-        return [Remedy("Start more nodes, and give each shard more replicas", command)]
+        return Remedy("Start more nodes, and give each shard more replicas", command)
     if status.paused:
-        return [
-            Remedy(
-                "Start a spare if there is none, and resume the autopilot", f"starling resume {report.entry}"
-            )
-        ]
-    return [Remedy("Start a new node with the same config file, which the autopilot then adds as a replica")]
+        return Remedy(
+            "Start a spare if there is none, and resume the autopilot", f"starling resume {report.entry}"
+        )
+    return Remedy("Start a new node with the same config file, which the autopilot then adds as a replica")
 
 
 def is_out_of_memory(node: NodeReport) -> bool:
