@@ -89,3 +89,13 @@ def test_node_without_cluster_mode_is_reported(fake) -> None:
     fake.fail_once[(1, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
     with pytest.raises(AdminError, match=r"127\.0\.0\.1:1 is not configured as a cluster node"):
         fake.cluster(1)
+
+
+def test_a_cache_keeps_whether_a_ping_is_pending():
+    cache = {}
+    lines = (f"{'a' * 40} 10.0.0.1:7000@17000 myself,master - {sent} 9 1 connected" for sent in (0, 5, 0))
+    assert [parse_nodes(line, ("10.0.0.1", 7000), cache)[0].owes_pong for line in lines] == [
+        False,
+        True,
+        False,
+    ]

@@ -117,8 +117,8 @@ def read_view(
 def _parse_cached(columns: list[str], queried: Address, cache: LineCache | None) -> Member:
     if cache is None:
         return _parse_line(columns, queried)
-    columns[4] = columns[5] = ""  # The times of the last ping and pong always differ.
-    key = "myself" in columns[2] and queried, *columns
+    # The times of the last ping and pong always differ. A Member has only whether a ping is pending.
+    key = "myself" in columns[2] and queried, *columns[:4], columns[4] == "0", *columns[6:]
     return cache.get(key) or cache.setdefault(key, _parse_line(columns, queried))
 
 
