@@ -165,7 +165,7 @@ def test_keys_that_arrive_one_by_one_are_saved_soon_with_few_forks():
     moving.open()
     for number in range(KEYS):
         assert moving.migrate(f"{TAG}{number}") == b"OK"
-        moving.run(50)
+        moving.cluster.simulation.run_for(50)
     moving.finish()
     moving.run(1300)
     assert moving.target.node.persistence.rdb.saves - before <= 4
