@@ -33,9 +33,9 @@ def lose_first_claim(network, claimant, receiver, slot):
 @pytest.mark.parametrize("is_lossy", [False, True])
 def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down(is_lossy):
     cluster = formed_cluster(
-        4, primaries=3, cluster_node_timeout="3000", repl_diskless_sync_delay="0", appendonly="yes"
+        6, primaries=3, cluster_node_timeout="3000", repl_diskless_sync_delay="0", appendonly="yes"
     )
-    source, target, other, successor = cluster.hosts
+    source, target, other, successor = cluster.hosts[:4]
     cluster.until(lambda: successor.node.replication.link_up, 10_000)
     stored = (key for key in map(str, count()) if source.call("SET", key, "value") == OK)
     keys = [next(stored) for _ in range(SLOTS)]
