@@ -13,7 +13,7 @@ The JSON object may have these members; unknown ones are ignored:
   RESTOREs.
 - claim, [node id, version, config epoch, shard id, slots]: the slots that the primary owns, as ranges or hex.
 - migrations, text: replaces all records of atomic slot migrations (cluster/core/data/migration_records.py).
-- owners, [claim, ...]: the claims of the nodes that have taken slots from the primary by atomic migration.
+- owners, [claim, ...]: the claims of the nodes that have taken slots from the primary.
 - save, number: replicas are to write the keys from other shards to disk (cluster/node/migration/saving.py).
 - import, text: the stage of `starling import`, or "" once it has ended (commands/cluster/importing.py).
 """

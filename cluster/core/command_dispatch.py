@@ -179,7 +179,7 @@ class CommandDispatch:
         for claim in filter(None, (*command.owners, command.claim)):
             self._to.merge(claim, primary)
         if command.owners:
-            # The deletion of the keys follows, and after a power loss we must not take their slots over.
+            # The keys are gone or about to be, and after a power loss we must not take their slots over.
             self._outbox.save(durable=True)
         elif command.claim is not None and self._replication.saved_data is not None:
             # The AOF omits the claim, and after a restart we must take over the slots that have arrived.

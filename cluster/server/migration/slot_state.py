@@ -28,6 +28,8 @@ from starling.cluster.server.import_stage import ImportStage
 from starling.cluster.server.migration.in_doubt import InDoubtKeys
 from starling.cluster.server.migration.restore_tokens import RestoreTokens, parse_token
 from starling.protocol import slot_records
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import SlotRecord
 
@@ -96,8 +98,9 @@ class ReplicatedSlotState:
         changed: dict[int, tuple[str, str] | None] = dict.fromkeys(self.marks.keys() - marks.keys())
         # A replica must learn a slot's new owner no later than it learns that the migration has ended.
         claim = self._core.me.claim_fact() if changed else None
+        owners = self._claims_on(slotset.from_slots(changed))
         changed |= {slot: mark for slot, mark in marks.items() if self.marks.get(slot) != mark}
-        self._write(SlotRecord(marks=changed, claim=claim))
+        self._write(SlotRecord(marks=changed, claim=claim, owners=owners))
         return True
 
     def publish_migrations(self) -> bool:
@@ -113,11 +116,16 @@ class ReplicatedSlotState:
         # before their record goes. Otherwise it would take over the wrong slots in a failover.
         changed = (record for key, record in records.items() if self.migrations.get(key) != record)
         lost = migration_records.slots_of(changed, frozenset((Phase.RELEASED, Phase.TRIMMING)))
-        owners = (core.peers[node_id] for node_id in sorted(core.owners.among(lost)))
-        claims = tuple(owner.claim_fact() for owner in owners if owner.claims and owner is not core.me)
         text = migration_records.to_text(records.values())
-        self._write(SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=claims))
+        self._write(SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=self._claims_on(lost)))
         return True
+
+    def _claims_on(self, slots: int) -> tuple[ClaimFact, ...]:
+        """Returns the claims of the other nodes that own some of these slots."""
+        core = self._core
+        assert core is not None
+        owners = (core.peers[node_id] for node_id in sorted(core.owners.among(slots)))
+        return tuple(owner.claim_fact() for owner in owners if owner.claims and owner is not core.me)
 
     def written(self) -> None:
         """Treats the latest change of slot migration state as a write: under `cluster-write-acks`, replies to

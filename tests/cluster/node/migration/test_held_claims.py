@@ -10,7 +10,6 @@ from starling.protocol.resp.types import OK
 from tests.cluster.node.simulated import formed_cluster, owns_slots
 
 SLOTS = 10
-RESEND_MS = 100
 
 
 def lose_first_claim(network, claimant, receiver, slot):
@@ -49,7 +48,6 @@ def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down(is
         assert source.call("MIGRATE", target.host, str(target.port), key, "0", "1000") == OK
         for host in (target, source, other):
             assert host.call("CLUSTER", "SETSLOT", slot, "NODE", target.node_id) == OK
-    cluster.run(RESEND_MS if is_lossy else 0)
     target_id = target.node_id
     target.crash()
     # Another shard must know too, in case the source's whole shard goes down.
