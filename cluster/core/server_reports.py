@@ -23,6 +23,7 @@ class ReplicationStatus:
       with its replicas'.
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
     - `awaits_acks`: the reply to a write is held for cluster-write-acks.
+    - `is_migrating_keys`: a MIGRATE is running, and has yet to delete its keys.
     - `online_replicas`: the ids of the replicas that receive this node's stream.
     - `sync_failed`: this replica's last attempt to sync has failed.
     - `fsynced`: the position of the AOF, if all of it is fsynced.
@@ -40,6 +41,7 @@ class ReplicationStatus:
     sync_failed: bool = False
     fsynced: Position | None = None
     awaits_acks: bool = False
+    is_migrating_keys: bool = False
 
 
 @value

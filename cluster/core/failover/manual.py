@@ -262,7 +262,9 @@ class ManualFailover:
         self._next_ms = self._env.now_ms + REPEAT_MS
         if replica is None or self._replication.status_number <= self._paused_status:
             return
-        if self._replication.awaits_acks and self._env.now_ms < self._paused_ms + LAST_ACKS_MS:
+        awaits_acks = self._replication.awaits_acks and self._env.now_ms < self._paused_ms + LAST_ACKS_MS
+        # The successor must get the DEL of a running MIGRATE, or both shards would have its keys.
+        if awaits_acks or self._replication.is_migrating_keys:
             self._next_ms = self._env.now_ms + CATCH_UP_MS
             return
         self._outbox.send(replica, PausedOffset(*self._outbox.header(), self._replication.offset))

@@ -29,6 +29,7 @@ class Replication:
         self.offset = self.data_age_ms = self.status_number = 0
         self.link_up = True
         self.syncing = self.sync_failed = self.primary_is_comparing = self.awaits_acks = False
+        self.is_migrating_keys = False
         self.data = data
         self.linked_to = ""
         """The primary from which this replica has its complete data, or "" after a change of primary."""
@@ -92,6 +93,7 @@ class Replication:
         self.primary_is_comparing, self.awaits_acks = status.primary_is_comparing, status.awaits_acks
         is_complete = self.saved_data is not None and self.saved_data.is_complete
         self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
+        self.is_migrating_keys = status.is_migrating_keys
         self.status_number += 1
         me.link_down = self._env.settings.unsharded and is_stale
 

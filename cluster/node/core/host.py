@@ -133,6 +133,7 @@ class NodeCoreHost:
             sync_failed=bool(replication.link.error) and not replication.link.is_comparing,
             fsynced=fsynced if fsynced.id else None,
             awaits_acks=self._write_acks.holds_writes(),
+            is_migrating_keys=bool(self._server.in_transfer),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:

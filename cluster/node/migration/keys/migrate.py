@@ -49,6 +49,8 @@ IDLE_MS_MAX = 10_000
 IDLE_LINKS_MAX = 64
 SYNC_WAIT_MS = 1
 PAUSED_RETRY_MS = 10
+FAILOVER_WAIT_MS = 1000
+"""How long a MIGRATE with a silent target may hold up a CLUSTER FAILOVER."""
 UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What")
 """The error prefixes with which a MIGRATE target reports that it executed RESTORE, but that its replicas did
 not confirm it in time.
@@ -152,9 +154,18 @@ class Transfer:
         """Whether we were demoted meanwhile, even briefly, so another primary may have changed the keys."""
         return self._demotions != self._transfers.demotions
 
-    def has_lost_target(self) -> bool:
-        """Whether the node that the slot was migrating to has failed or been replaced."""
+    def _is_awaited(self) -> bool:
+        """Returns whether a CLUSTER FAILOVER is waiting for this MIGRATE before it fixes its offset."""
         core = self._host.server.core
+        return core is not None and core.is_failing_over
+
+    def has_lost_target(self) -> bool:
+        """Whether the node that the slot was migrating to has failed or been replaced, or is too slow for a
+        manual failover to wait for.
+        """
+        core = self._host.server.core
+        if self._is_awaited() and self._host.world.now_ms() >= self._progress_ms + FAILOVER_WAIT_MS:
+            return True
         target = core.members.get(self._target_id) if core is not None else None
         if core is None or target is None:
             return False
@@ -405,8 +416,8 @@ class Transfer:
 
     def _finish(self) -> None:
         server = self._host.server
-        if server.replication.offset_frozen and server.replication.primary is None:
-            # A manual failover has fixed the offset at which the replica takes over. It would miss our DEL.
+        if server.replication.offset_frozen and server.replication.primary is None and not self._is_awaited():
+            # FAILOVER or SHUTDOWN has fixed the offset that the replicas must reach. They would miss our DEL.
             self._host.world.call_at(self._host.world.now_ms() + PAUSED_RETRY_MS, self._finish)
             return
         server.clock.refresh()

@@ -155,23 +155,33 @@ def test_a_malformed_token_is_a_syntax_error(token):
     assert run.target.call("RESTORE-ASKING", OTHER, "0", payload, "FENCE", token) == b"ERR syntax error"
 
 
-def test_a_migrate_that_ends_during_a_manual_failover_loses_nothing():
-    """A manual failover fixes the replication offset at which the replica takes over. If MIGRATE deleted its
-    key after that point, the replica would never receive the DEL.
-    """
-    run = opened(0)
+@pytest.mark.parametrize("acks", [0, 1])
+def test_a_manual_failover_waits_for_the_del_of_a_migrate(acks):
+    """Otherwise both shards have the key, and `redis-cli --cluster fix` may keep the older value."""
+    run = opened(acks)
     run.target.world.pause()
     run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "5000")
     run.until(lambda: bool(run.source.node.transfers.running))
-    run.third.world.pause()
     assert run.source_replica.call("CLUSTER", "FAILOVER") == b"OK"
     run.until(lambda: run.source.node.replication.offset_frozen)
-    offset = run.source.node.replication.offset
+    run.run(200)
     run.target.world.resume()
-    run.until(lambda: not run.source.node.transfers.running)
-    assert run.source.node.replication.offset == offset
-    run.third.world.resume()
     run.until(lambda: is_primary(run.source_replica))
+    run.settle()
+    assert run.source_replica.call("GET", KEY).startswith(b"ASK")
+    assert run.call("GET", KEY) == b"old"
+
+
+def test_a_manual_failover_ends_a_migrate_to_a_silent_target():
+    run = opened(0)
+    for host in run.cluster.hosts:
+        host.call("CONFIG", "SET", "cluster-node-timeout", "15000")
+    run.target.world.pause()
+    run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "60000")
+    run.until(lambda: bool(run.source.node.transfers.running))
+    assert run.source_replica.call("CLUSTER", "FAILOVER") == b"OK"
+    run.until(lambda: is_primary(run.source_replica), 3000)
+    run.target.world.resume()
     run.settle()
     assert run.call("DEL", KEY) == 1
     assert run.call("GET", KEY) is None
