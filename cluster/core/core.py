@@ -261,7 +261,7 @@ class Core:
     @property
     def was_drained(self) -> bool:
         """Whether this node is a replica only because a reshard took its last slots."""
-        return self.me.is_replica and self.me.primary_id == self._components.slots.drained_to
+        return self.me.is_replica and self._components.slots.was_drained
 
     @property
     def may_hide_slots(self) -> bool:

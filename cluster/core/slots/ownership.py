@@ -77,8 +77,8 @@ class Slots:
         """
         self._disputed = 0
         """A bitmap of the slots that a member claims but does not own. It may contain other slots too."""
-        self.drained_to = ""
-        """The id of the primary that this node began to replicate because it took our last slots."""
+        self.was_drained = False
+        """Whether this node last stopped being a primary because another shard took its last slots."""
 
     def begin(self, base: SharedView) -> None:
         """Notes which members claim slots that they do not own, when a simulation starts already formed."""
@@ -315,11 +315,14 @@ class Slots:
         if winner is None:
             # With a winner, we are about to drop all claims and announce that together with our new role.
             self._drop_settled_claims()
+        if gained:
+            self.was_drained = False
         if lost or gained:
             self._mine_changed(gained, lost, becomes_replica=winner is not None)
         if winner is not None:
             same_data = self._members.same_shard(winner, me)
-            self.drained_to = "" if same_data or me.is_replica else winner.node_id
+            if not me.is_replica:
+                self.was_drained = not same_data
             self._roles.replicate_successor(winner, same_data=same_data)
 
     def follow_new_owner(self, owner: Peer) -> None:

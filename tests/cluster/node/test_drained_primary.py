@@ -37,6 +37,17 @@ def test_a_drained_primary_ignores_setslot_node_and_other_replicas_refuse_it():
     assert replica.call("CLUSTER", "SETSLOT", "5", "NODE", target_id) == REFUSED
 
 
+def test_a_drained_primary_still_ignores_setslot_node_when_it_has_another_primary():
+    cluster, (target, source, replica) = with_last_slot()
+    assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(source)) == OK
+    assert target.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(target)) == OK
+    cluster.until(lambda: source.node.replication.link_up and replica.node.replication.link_up, 60_000)
+    assert replica.call("CLUSTER", "FAILOVER") == OK
+    cluster.until(lambda: source.core.me.primary_id == target.core.me.primary_id == id_of(replica), 60_000)
+    assert source.call("CLUSTER", "SETSLOT", "5", "NODE", id_of(replica)) == OK
+    assert target.call("CLUSTER", "SETSLOT", "5", "NODE", id_of(replica)) == REFUSED
+
+
 @pytest.mark.parametrize("knows_source", [False, True])
 def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows_source):
     """The source still has the moved keys, and a greater replication offset."""
