@@ -1,4 +1,4 @@
-"""Runs the operations guide's script that replaces every disk, under writes. `pytest -s` shows figures."""
+"""Runs the manual's script that replaces every disk, under writes. `pytest -s` shows figures."""
 
 import re
 import shlex
@@ -18,7 +18,7 @@ from tests.support.process import CLI
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-GUIDE = Path(__file__).parents[2] / "docs" / "operations.md"
+GUIDE = Path(__file__).parents[2] / "docs" / "procedures" / "replace.md"
 # The test plays the hosts: it reads each ssh command from the script's output, and replies when that is done.
 FUNCTIONS = f"""
 starling() {{ {shlex.join(CLI)} "$@"; }}

@@ -1,4 +1,4 @@
-"""Runs the README's single-machine commands as written, in a network namespace where their ports are free.
+"""Runs the README's commands as written, in a network namespace where their ports are free.
 
 STARLING_README_VENV names a virtual environment with another installation, such as a wheel's.
 """
@@ -13,12 +13,12 @@ from tests.support.waiting import until
 
 ROOT = Path(__file__).parents[2]
 VENV = Path(os.environ.get("STARLING_README_VENV", sys.prefix))
-RUN_BY_CI = ("make compiled", "make test")
+RUN_BY_CI = "make test"
 
 
 def code_blocks():
-    """Returns the lines of each code block before the section that needs several machines."""
-    text = (ROOT / "README.md").read_text().partition("## A cluster that runs itself")[0]
+    """Returns the lines of each code block."""
+    text = (ROOT / "README.md").read_text()
     return [block.splitlines() for block in re.findall(r"```\n(.*?)```", text, re.DOTALL)]
 
 
@@ -57,7 +57,7 @@ def test_the_commands_run_as_written(network, tmp_path):
 
     quick_start, (client, prompt, *replies), *tour = code_blocks()
     try:
-        for line in (*quick_start, "make up"):
+        for line in quick_start:
             run(line)
         printed = host.run(*shell(client.removeprefix("$ ")), stdin=prompt.partition("> ")[2] + "\n")
         assert printed.splitlines() == replies

@@ -419,7 +419,7 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
         say(line)
     if cluster.problem:
         say(f"[ERR] {len(cluster.node_dirs)} nodes are running, but {cluster.problem}")
-        say('see "If no replica takes over" in docs/operations.md')
+        say("see docs/procedures/lost-shard.md")
     else:
         say(f"cluster_state:ok, {len(cluster.node_dirs)} nodes, ready after {took_s:.1f} s")
 

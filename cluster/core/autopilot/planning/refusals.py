@@ -15,7 +15,7 @@ from starling.protocol.keyslot import SLOTS
 
 ONE_SHARD_ONLY = (
     "an unsharded cluster has exactly one shard, because its clients may use several slots and databases in "
-    'one request; see "Outgrow an unsharded cluster" in docs/applications.md'
+    'one request; see "Outgrow an unsharded cluster" in docs/choosing.md'
 )
 
 
