@@ -142,7 +142,9 @@ class Autopilot:
             self._resign("another term has begun")
 
     def screened(self, vote: _FromVoter) -> _FromVoter:
-        """Returns a voter's message without the term and record if those are bogus. It still counts."""
+        """Returns a voter's message, without its coordinator term and record if those are bogus. The rest of
+        the message, such as a vote, still counts.
+        """
         if self._limit.admits(vote):
             return vote
         return replace(vote, coordinator_term=0, coordinator_record=None)

@@ -38,7 +38,7 @@ class ChangeForwarder:
 
     def __post_init__(self) -> None:
         self.pending: dict[int, _Pending] = {}
-        """By a random id, which a reply to an earlier run of this node cannot match."""
+        """The pending requests by id. Ids are random, so that a reply from before a restart matches none."""
 
     def request(self, command: ChangeConfig) -> None:
         """Raises CommandRefused, or answers later with a ChangeAnswered effect."""
@@ -51,8 +51,8 @@ class ChangeForwarder:
         self.pending[self._env.rng.getrandbits(63)] = pending
 
     def receive(self, reply: ChangeReply) -> None:
-        # Until the change has reached this node, the request is repeated. The client can then read it here.
-        # The refusal of an earlier coordinator says nothing about the copy that its successor may have.
+        # A success counts only once the change has reached this node, so that the client can read it here. A
+        # refusal counts only from the current coordinator, which may accept what its predecessor refused.
         saved = self._management.saved
         is_final = reply.term >= saved.term if reply.error else reply.revision <= saved.config.revision
         if is_final and reply.request_id in self.pending:

@@ -82,7 +82,9 @@ def describe_change(before: ClusterConfig, after: ClusterConfig) -> str:
 
 
 def _listed(directives: Iterable[Shape]) -> tuple[Shape, ...]:
-    """Leaves out cluster-shards 0, which must always be able to turn the autopilot off."""
+    """Returns the distinct shapes, except cluster-shards 0, which must always be able to turn the autopilot
+    off.
+    """
     return tuple(each for each in dict.fromkeys(directives) if each.shards)[:SHAPES_MAX]
 
 

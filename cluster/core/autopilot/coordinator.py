@@ -128,7 +128,9 @@ class Coordinator:
         self._reporter.apply(record.config)
         progress, config = self.polling.progress, record.config
         is_planned = replace(config, revision=progress.revision) == before.config != config
-        if is_planned and self._open is not None:  # The next plan would wait for the end of the step.
+        # Only the revision has changed, so the plan still holds. Report that now, because the planner does
+        # not run again until the open step ends.
+        if is_planned and self._open is not None:
             self.polling.publish(replace(progress, revision=config.revision))
         is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:

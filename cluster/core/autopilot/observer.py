@@ -19,7 +19,9 @@ BACKOFF_MAX_MS = 60_000
 
 @dataclass(eq=False, repr=False)
 class Observer:
-    """Lives for one term. Reports count as current from the record numbered `current_from` on."""
+    """Each coordinator term gets a new instance. A member's report counts as current if the member had seen
+    the record numbered `current_from`, or a later one.
+    """
 
     _env: parts.Environment
     _members: parts.Members

@@ -54,7 +54,7 @@ class Reporter:
         if poll.config is not None:
             self.apply(poll.config)
         if poll.term < saved.term:
-            self._report(poll)  # Our term makes the sender resign.
+            self._report(poll)  # Our reply has the newer term, which makes the sender resign.
             return
         is_overtaken = latest is not None and (poll.term, poll.sent_ms) < (latest.term, latest.sent_ms)
         if is_overtaken and self._env.now_ms < self.expires_ms:  # A bogus time must not block polls for good.
@@ -66,7 +66,7 @@ class Reporter:
         self._report(poll)
 
     def apply(self, config: ClusterConfig) -> None:
-        """Puts agreed settings into effect, unless newer ones are."""
+        """Puts agreed settings into effect, unless this node already has newer ones."""
         if config.revision > self._management.config.revision:
             self._management.apply_config(config)
             self._drop_removed()

@@ -1,12 +1,15 @@
 """The coordinator's side of an administrator's changes: decides each request once, however often it arrives.
 
-A request names the revision that its member had when the client asked. It changes a setting only if no later
-revision has set that setting, so neither a duplicate nor a delayed request can undo a later one. An
-accepted request sets its setting even if it changes nothing: `resume` must also beat a delayed `pause`.
+A request names the revision of the settings that its member had when the client asked. It changes a setting
+only if no later revision has set that setting, so neither a duplicate nor a delayed request can undo a later
+one. Further rules:
 
-Requests that change nothing share one revision for 2 s. Those of another term are ignored, and for a new
-coordinator, earlier revisions have set everything. The answer waits up to 500 ms for the members to have the
-revision, or the client's next request, on another member, would look delayed.
+- An accepted request counts as setting its value even if nothing changes, because `resume` must also beat a
+  delayed `pause`. Such requests share one revision for 2 s.
+- Requests that were sent in another term are ignored.
+- A new coordinator does not know what the earlier revisions have set, and assumes that they set everything.
+- The answer waits up to 500 ms for the members to have the new revision. Otherwise the client's next request,
+  sent through another member, would name an old revision and look delayed.
 """
 
 from __future__ import annotations
@@ -27,8 +30,9 @@ REMEMBERED_MAX = 4 * PENDING_MAX
 SPREAD_MS = 500
 """How long an answer waits for the members to have its revision. The client may ask any of them next."""
 SHARED_REVISION_MS = 2000
-"""For this long, requests that change nothing share a revision, or they could keep the coordinator from
-planning. A request that its member has given up is older than that revision.
+"""For this long, requests that change nothing share one revision. A new revision for each could keep the
+coordinator from planning. The time is shorter than a request's timeout, so a request that its member has
+given up is always older than the shared revision.
 """
 
 
@@ -40,15 +44,15 @@ class _Decision:
 
 
 class ChangeRequests:
-    """Lives for one term."""
+    """Handles the requests of one coordinator term. Each term gets a new instance."""
 
     def __init__(self, messenger: Messenger, polling: Polling) -> None:
         self._messenger = messenger
         self._polling = polling
         self._waiting: dict[tuple[str, int], ChangeRequest] = {}
         self._decisions: dict[tuple[str, int], _Decision | None] = {}
-        """None stands for an outdated request. It gets no answer, so that its member replies TRYAGAIN: a
-        ChangeReply can only refuse for good.
+        """The decisions by member and request id. None marks an outdated request. That gets no answer, so
+        that its member times out with TRYAGAIN, because a ChangeReply can express only a final refusal.
         """
         self._set_at: dict[str, int] = {}
         """By setting, the revision that has last set it."""
@@ -57,7 +61,9 @@ class ChangeRequests:
         """The revisions up to this one may have set anything."""
 
     def receive(self, request: ChangeRequest) -> bool:
-        """Returns whether the request is queued. One for an earlier coordinator may have been refused."""
+        """Returns whether the request is queued. One from an earlier term is not, because that term's
+        coordinator may already have refused it.
+        """
         if request.term != self._polling.term or len(self._waiting) >= PENDING_MAX:
             return False
         if request.revision >= self._polling.next_revision:
@@ -66,7 +72,9 @@ class ChangeRequests:
         return True
 
     def config_changed(self, before: ClusterConfig, after: ClusterConfig) -> None:
-        """Notes an agreed revision, which may come from directives, or skip those that a takeover lost."""
+        """Notes which settings an agreed revision has set. The revision may come from the members' directives
+        instead of a request, and may skip revisions that were lost in a takeover.
+        """
         if after.revision > before.revision + 1 or len(self._set_at) > REMEMBERED_MAX:
             self._unknown_up_to = after.revision - 1
             self._set_at = {name: at for name, at in self._set_at.items() if at == after.revision}

@@ -65,8 +65,8 @@ class OpenStep:
         self._opened_ms = self._env.now_ms
         self._cancelled_ms = 0
         self._sent: tuple[Request, int] | None = None
-        # An earlier coordinator may send commands for one coordinator lease after our election, and each is
-        # valid for one.
+        # An earlier coordinator may still send commands for one lease after our election, and each command
+        # stays valid for another lease.
         self._may_start_until_ms = self._elected_ms + 2 * _COORDINATOR_LEASE_WITH_DRIFT_MS
 
     def interrupt(self, reason: str) -> None:

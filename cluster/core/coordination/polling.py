@@ -29,8 +29,8 @@ class _Contact:
 
 @dataclass(eq=False, repr=False)
 class Polling:
-    """Lives for one term. `record` is the latest proposal, and `agreed` the latest one that a majority of the
-    primaries has stored in this term. There is at most one proposal beyond `agreed`.
+    """Polls the members during one coordinator term. `record` is the latest proposal, and `agreed` the latest
+    one that a majority of the voters has stored in this term. There is at most one proposal beyond `agreed`.
     """
 
     _env: parts.Environment
@@ -50,8 +50,8 @@ class Polling:
         self._version = 0
         """Counts the changes that members must hear of before their next regular poll."""
         self._confirmed_ms = self._env.now_ms
-        # CLUSTER FAILOVER TAKEOVER makes voters that lack the latest record. The members still have its
-        # settings, and ignore the revisions and step numbers that they have seen.
+        # After CLUSTER FAILOVER TAKEOVER, the voters may lack the latest record. The members still have its
+        # settings, and would ignore any revision or step number that they have already seen.
         self.highest_revision = self._highest_step = 0
         config = max(self._inherited.config, self._management.config, key=lambda each: each.revision)
         # The inherited record may not have reached a majority, so it is written again in this term.

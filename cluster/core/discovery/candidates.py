@@ -117,7 +117,8 @@ class Candidates:
         founder = seeds[min(seeds)]
         if founder.sender != self._members.me.node_id:
             return founder.reason or f"waits for seed {founder.seed} to found the cluster"
-        if founder.sender not in self._candidates:  # A stall has outdated every Hello, even its own.
+        # After a stall, every Hello has expired, including the one that this node has sent to itself.
+        if founder.sender not in self._candidates:
             return f"seed {founder.seed} is contacting the seeds again"
         for node_id, answer in seeds.items():
             if node_id not in self._candidates:

@@ -202,7 +202,8 @@ class Discovery:
         grow with the cluster, but more than there are seeds, so that one survives if all seeds are wiped.
         """
         if not self._management.cluster_id:
-            # Its members may run a release that rejects Hello, so the seeds are only the last resort.
+            # A cluster without an id may have members whose release rejects Hello, so contact the seeds only
+            # as a last resort.
             return not self._voters.can_reach_majority()
         live = (node_id for node_id in self._members.ids if node_id not in self._members.failing)
         return (
@@ -304,7 +305,8 @@ class Discovery:
         if message.sender == self._me.node_id:
             return  # An answer to a source address on loopback can reach this node itself.
         ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
-        # A foreign cluster may contact us at a reused address, so the name alone suffices only for a seed.
+        # A foreign cluster may contact us at a reused address. So an equal cluster-name is enough only if the
+        # sender is one of our seeds. Any other sender must also have the same seed list.
         is_ours = bool(ours.seeds_hash) and has_same_seeds(ours, theirs)
         if ours.phase is Phase.BLANK:
             if is_ours or (is_seed and ours.cluster_name == theirs.cluster_name):

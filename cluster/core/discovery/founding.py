@@ -223,7 +223,9 @@ class Founding:
             self.gone, self._gone_round = tuple(sorted((*self.gone, *gone))), self._seeds.round
 
     def _cannot_commit(self, seed_id: str) -> bool:
-        """Returns whether a seed has shown that none of the seeds that are gone can make it commit."""
+        """Returns whether a seed has shown that it has not committed, and that it would ignore a late commit
+        from the seeds that are gone.
+        """
         answer = self._answers.get(seed_id)
         if answer is None or answer.number <= self._gone_round:
             return False

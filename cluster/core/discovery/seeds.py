@@ -61,8 +61,8 @@ class Seeds:
         self._directive: tuple[str, ...] = ()
         self._first_round = 0
         self._are_ids_outdated = False
-        """Whether `Management.seed_ids` must be rebuilt. That waits for an answer, so the ids outlast
-        silence.
+        """Whether `Management.seed_ids` must be rebuilt. That happens only with the next answer, so the old
+        ids remain while no seed answers.
         """
         self.hash = 0
         """Identifies the seed list, whatever its order."""

@@ -54,8 +54,8 @@ ANNOUNCE_MS = 1000
 ANSWER_MS = 200
 """This long after a first refusal, a candidate stops counting on the voters that have not answered."""
 LISTING_WAIT_MS = 300
-"""How long a winner waits for its primary's vote before it takes over. Without the wait, the failover would
-look complete while the loss of one more voter could still cost the majority.
+"""How long a winner waits to replace its primary on the list of voters before it takes over. Without the
+wait, the failover would look complete while the loss of one more voter could still cost the majority.
 """
 
 
@@ -164,11 +164,13 @@ class Candidate:
             self._outbox.send(voter, ElectionEnded(*self._outbox.header(), primary_id, epoch))
 
     def may_be_overtaken(self, stall_ms: int) -> bool:
-        """Returns whether the voters may have elected another replica during a stall that has just ended. It
-        must have begun in our election, or so soon after our win that they may not have heard of that.
+        """Returns whether the voters may have elected another replica while this process was stalled. That is
+        possible if the stall began during our election, or so soon after our win that they had not heard of
+        it.
         """
         primary = self._members.failing.get(self._election.primary_id)
-        if primary is None or self._settings.write_acks:  # An overtaken winner gets no record agreed.
+        # With write acks, an overtaken winner gets no in-sync record agreed, and so acknowledges no write.
+        if primary is None or self._settings.write_acks:
             return False
         has_just_won = (
             bool(self._me.owned) and self._env.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
@@ -196,7 +198,9 @@ class Candidate:
         self._agreement.ask_for_vote_of("")
 
     def voters_changed(self) -> None:
-        """Takes over if we have waited for this list. An undecided election starts again."""
+        """Called with a new list of voters. A winner that was waiting to be listed takes over, and an
+        undecided election starts again.
+        """
         primary = self._eligibility.primary_to_replace()
         if self._machine.phase is not AWAITING_LISTING or primary is None:
             if self._is_running and primary is not None:
@@ -539,7 +543,9 @@ class Candidate:
         return is_rolled_back and bool(primary.owned) and not self._settings.write_acks
 
     def take_back(self, primary: Peer, claim: ClaimFact) -> None:
-        """Takes over in the epoch of a lost promotion, so that the winner of any later election prevails."""
+        """Becomes the primary again after our successor has lost its promotion. Reuses the epoch of that
+        promotion, so that the winner of any later election still prevails.
+        """
         if not self._me.is_loading or all(each.is_loading for each in ranking.siblings(self._members)):
             self._outbox.trace("warning", f"Taking over again: {primary.node_id} has lost its promotion.")
             epoch = primary.config_epoch

@@ -16,7 +16,7 @@ from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
 _PREFERRED_MS = 500
-"""How long a replica that has passed waits for a preferred one, from the start of the check."""
+"""How long, from the start of the check, to wait for a preferred replica if another has already passed."""
 _REPEAT_MS = 1000
 _SLOW_MS = 1000
 _VALID_MS = 500
@@ -24,7 +24,9 @@ _VALID_MS = 500
 
 
 def can_elect_successor(members: parts.Members, voters: parts.Voters, ids: set[str]) -> bool:
-    """Returns whether these are enough voters. In a sharded cluster with write acks, we cannot vote."""
+    """Returns whether the live voters among `ids` could elect our successor. In a sharded cluster with write
+    acks, our own vote does not count.
+    """
     absent = {*voters.failing_ids}
     if not voters.primary_may_vote():
         absent.add(members.me.node_id)
@@ -58,7 +60,9 @@ class DiskCheck:
         return None if self._ends_ms is None else self._repeat_ms
 
     def tick(self) -> None:
-        """Asks those that have not passed. A voter may have restarted, recovered or been replaced."""
+        """Repeats the request to the nodes that have not passed, since one may have restarted, recovered or
+        been replaced.
+        """
         if self._ends_ms is None or self._env.now_ms < self._repeat_ms:
             return
         self._repeat_ms = self._env.now_ms + _REPEAT_MS
@@ -74,8 +78,8 @@ class DiskCheck:
             self._passed.add(self._me.node_id)
 
     def _save(self) -> bool:
-        """Asks for an fsync unless the disk is known to be slow. A save that clients wait for would queue
-        behind it, and checks could arrive faster than the disk completes them.
+        """Asks for an fsync of nodes.conf, and returns True. Returns False instead if the disk is known to be
+        slow: checks could then pile up, and delay a save that clients are waiting for.
         """
         if self._me.health is NodeHealth.DISK_STALLED or (
             not self._outbox.is_durable and self._outbox.save_ms > _SLOW_MS
@@ -85,7 +89,9 @@ class DiskCheck:
         return True
 
     def deadline_ms(self) -> int | None:
-        """Returns when to end the running check, if any. That is now once a preferred replica has passed."""
+        """Returns when to end the running check, if any. It ends at once when a preferred replica has
+        passed.
+        """
         if self._ends_ms is None or not (electable := self._electable()):
             return self._ends_ms
         has_best = min(map(preference, self._replicas)) in map(preference, electable)

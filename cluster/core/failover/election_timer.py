@@ -41,7 +41,9 @@ class ElectionTimer:
         self._recent: deque[tuple[int, int]] = deque(maxlen=8)
         """The epochs of the last elections, and when each began."""
         self._late_vote_ms = 0
-        """What the election timeout gains because voters with slow disks have missed it."""
+        """The time that is added to the election timeout after votes have come too late, as from slow
+        disks.
+        """
         self.missed_vote_ms = 0
         """How long the last vote took that arrived after its election had ended."""
 

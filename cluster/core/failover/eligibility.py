@@ -26,7 +26,7 @@ class Eligibility:
         self._refusal = ""
 
     def replaceable_primary(self) -> Peer | None:
-        """Returns our primary if it has anything to take over."""
+        """Returns our primary if it owns or imports slots, and otherwise None."""
         primary = self._members.my_primary()
         return (
             primary if primary is not None and (primary.owned or self._slot_map.primary_imports()) else None
@@ -37,7 +37,8 @@ class Eligibility:
 
     def note_record(self, record: SyncRecord | None) -> None:
         if self._replication.data.state is DataState.RESTORED and record is not None and record.members:
-            # The primary had cluster-write-acks, even if we have not, so files without a proof will not do.
+            # The record shows that the primary had cluster-write-acks, even if this node has not. Files that
+            # are not proven complete may then lack acknowledged writes.
             self._replication.doubt_data()
 
     def primary_to_replace(self) -> Peer | None:
@@ -72,8 +73,10 @@ class Eligibility:
         return self._manual.is_chosen and self._replication.primary_is_comparing
 
     def may_win(self, record: SyncRecord | None) -> bool:
-        """Returns False if our data is old and no in-sync record covers it. Voters without a record
-        grant any request, for example if the primary did not have cluster-write-acks.
+        """Returns whether our data allows us to win, given the shard's newest in-sync record.
+
+        Without a record, as when the primary had no cluster-write-acks, the voters grant any request. This
+        replica must then check the age of its data by itself.
         """
         if record is None or not record.members:
             return self._manual.can_start or not self._replication.is_too_old()

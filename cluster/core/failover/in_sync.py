@@ -105,7 +105,8 @@ class InSyncSets:
                 return
             self._old_leases_ended = self._promises.take_succession()
         elif self._reelection.won_epoch > self._record.config_epoch:
-            # Voters may go by the record of a winner that we have overtaken, until they have our next one.
+            # A replica may have won an election before our re-election. Voters may go by its record until
+            # they have our next one, so nothing counts as agreed.
             self.agreed = None
         if self.agreed is None:
             self._replication.keep_in_sync(tuple(sorted(self.holders())))
@@ -244,11 +245,12 @@ class InSyncSets:
         return self._voters.hand_over_state and self._records.has_voted_against(self._me)
 
     def electable_predecessor(self) -> str:
-        """Returns the primary that this node has replaced if that primary has all of our data, otherwise "".
+        """Returns the id of the primary that this node has replaced if it may stay electable while it is
+        away, otherwise "".
 
-        It does if we got the data from it. It can then stay electable while it is away. If it had other
-        in-sync replicas, it is left out like them: a record that named it alone would hide that they have
-        every acknowledged write too, which a restart must know.
+        That requires it to have all of our data, which it does if we got the data from it. We must also have
+        been its only in-sync replica. Otherwise a record that named it alone would hide that the other
+        replicas have every acknowledged write too, which we must know after a restart.
         """
         record = self._records.about(self._me)
         if record is None or (record.primary_id, record.members) != (

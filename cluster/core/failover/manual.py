@@ -36,8 +36,9 @@ TIMEOUT_MS = 5000
 PAUSE_FACTOR = 2
 CATCH_UP_MS = 10
 LAST_ACKS_MS = 1500
-"""How long a paused primary waits for the acks of its other replicas. Its demotion fails the replies that are
-still held, although the successor has their writes, so an element that was popped would be lost.
+"""How long a paused primary waits for the acks of its other replicas. When it is demoted, the replies that
+still wait for acks fail, although the successor has their writes. A client would then never get an element
+that it has popped.
 """
 SILENT_MS = 300
 AVOID_MS = 120_000
@@ -116,7 +117,8 @@ class ManualFailover:
         primary = self._members.my_primary()
         if not forced and primary is not None:
             if self._env.now_ms < self._earlier_pause_ends_ms:
-                # An offset that is meant for the last attempt would end the repetition of a lost request.
+                # Send this request over TCP too. If it were lost, an offset meant for the previous attempt
+                # would look like its answer, and we would stop repeating it.
                 self._outbox.send(primary, PauseRequest(*self._outbox.header()), reliable=True)
             self._earlier_pause_ends_ms = self._env.now_ms + TIMEOUT_MS * PAUSE_FACTOR
 
@@ -136,7 +138,9 @@ class ManualFailover:
         return successor
 
     def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int]]:
-        """A preferred replica that hangs or cannot catch up must not use up every attempt."""
+        """Ranks a replica last if it is silent or its last failover has timed out. Otherwise a preferred
+        replica that hangs or cannot catch up would use up every attempt.
+        """
         now_ms = self._env.now_ms
         is_silent = replica.link_down or 0 < replica.ping_sent_ms < now_ms - SILENT_MS
         node_id, at_ms = self._timed_out
@@ -193,7 +197,7 @@ class ManualFailover:
         ):
             return
         if me.health.is_sick or me.no_failover:
-            return  # The primary has yet to learn of that.
+            return  # The primary does not know yet that this replica is unfit.
         self._begin()
         self._outbox.trace("warning", "Manual failover primary request accepted.")
 
@@ -218,7 +222,7 @@ class ManualFailover:
         if not self._status.is_pending:
             return
         if self._status.phase is ManualPhase.FORCED:
-            # Only the election's own saves may show that the disks are slow.
+            # Recompute the deadline, because the election's own saves may be the first sign of slow disks.
             allowance_ms = max(self._outbox.disk_allowance_ms, self._candidate.timer.missed_vote_ms)
             self._status.ends_ms = self._began_ms + TIMEOUT_MS + allowance_ms
         if self._env.now_ms >= self._status.ends_ms:
@@ -278,7 +282,8 @@ class ManualFailover:
             if self._env.now_ms >= self._paused_ms + TIMEOUT_MS // 2:
                 self._pause()
             return
-        # Writes must not resume in between: a replica that asked earlier may still win, without them.
+        # Keep writes paused while switching to this replica. The one that asked earlier may still win, and
+        # would lack any new writes.
         self._end()
         self._status.apply(ManualEvent.PAUSE)
         self._status.ends_ms = self._env.now_ms + TIMEOUT_MS

@@ -21,7 +21,9 @@ def notify_replicas(outbox: parts.Outbox, members: parts.Members, saved: WritesS
 
 
 def may_return(members: parts.Members, replication: parts.Replication) -> bool:
-    """Whether missed writes are worth waiting for. They are gone if the primary has returned blank."""
+    """Whether the primary may still return with the writes that this replica has missed. It cannot if a new
+    node runs at its address, because it has then lost its disk.
+    """
     if not replication.has_missed_writes or (primary := members.my_primary()) is None:
         return False
     return not any(

@@ -80,7 +80,9 @@ class ReadLease:
         self._ends_ms = self._voter_lease_ms = self._handed_over_ms = 0
 
     def follow(self, record: SyncRecord, *, is_agreed: bool) -> None:
-        """Also requires the lease of a record that we propose, or only that of one that is agreed."""
+        """Updates which leases reads need. While `record` is only proposed, they need its lease in addition
+        to the earlier one. Once it is agreed, its lease is enough.
+        """
         if is_agreed:
             self._needs_voters, self._needed_replicas = False, set()
         if record.has_replica_lease:
@@ -118,7 +120,8 @@ class ReadLease:
         if now_ms >= self._next_voters_ms:
             period_ms = max(1, settings.node_timeout_ms // 4)
             if self.ends_ms() < now_ms and voters.can_reach_majority():
-                period_ms = min(period_ms, RETRY_MS)  # Reads wait, and this round may bring no promise.
+                # Reads are waiting for a lease, so probe again soon in case this round brings no promise.
+                period_ms = min(period_ms, RETRY_MS)
             self._next_voters_ms = now_ms + period_ms
             for voter in voters.peers:
                 if not (voter.failed or voter is me):
@@ -141,23 +144,29 @@ class ReadLease:
         if peer.primary_id == self._me.node_id:
             self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))
         renew_ms = self._env.now_ms + RETRY_MS
-        # A voter that has inherited a vote against us, or has restarted since, may not know the winner.
+        # An ack from a voter that has voted to replace us is no promise. If it has inherited that vote or has
+        # restarted since, it may not know that the candidate has won.
         if self._voters.counts(ack.voters_version) and self._me.node_id not in ack.voted_out:
             promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.voted_out)
             renew_ms = promise.after(2)
-            # We count ourselves too, so we may be the only one to report this lease to the next voters.
+            # Record our own promise too. We are part of the majority, and may be the only voter that reports
+            # this lease to the next list of voters.
             self._promises.give(self._me.node_id, promise.after(8))
         if node_id in self._voters:
             self._next_voters_ms = min(self._next_voters_ms, renew_ms)
         self._update()
 
     def voters_changed(self) -> None:
-        """Counts the promises again. After two changes, the old majority need not overlap a new one."""
+        """Recomputes the lease for the new voters. After two changes of the list, the majority that gave the
+        promises may have no voter in common with a new majority.
+        """
         self._next_voters_ms = 0
         self._update()
 
     def promises_handed_over(self) -> None:
-        """Keeps the voter lease, which binds a sharded cluster's new voters too, and counts anew."""
+        """Keeps the current voter lease, because a sharded cluster's new voters inherit its promises. Only
+        new promises can extend it.
+        """
         self._handed_over_ms, self._by_voters = self._voter_lease_ms, {}
         self.voters_changed()
 

@@ -85,7 +85,8 @@ class Restart:
     # The primary
 
     def restore(self, saved: Iterable[Peer]) -> None:
-        # The first start with damaged files has overwritten the failure flags.
+        # If the files were already damaged at the last start, that run has overwritten the saved failure
+        # flags, so any member may have been down.
         is_unknown = self._replication.saved_data == DAMAGED_FILES
         self._long_absent = {peer.node_id for peer in saved if peer.failing or is_unknown}
 
@@ -100,7 +101,9 @@ class Restart:
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
     def compare_again(self, data: DataReport) -> None:
-        """Starts over with data that has turned out to be old. So may our list of replicas be."""
+        """Starts the comparison again, because our files have turned out to be an old copy. Our list of
+        replicas may then be outdated too.
+        """
         self._reports.clear()
         self.loaded, self._is_old_copy = data, True
         self.data_loaded(data)
@@ -108,7 +111,9 @@ class Restart:
             self._replication.begin_comparing(data.state)
 
     def joined(self) -> None:
-        """The replicas of a primary that has moved could not find it before."""
+        """Restarts the wait once this node has joined. If its address has changed, its replicas could not
+        find it until now.
+        """
         if self._replication.is_comparing_data:
             self._started_ms = self._env.now_ms
 
@@ -267,10 +272,11 @@ class Restart:
         return max(self._env.settings.node_timeout_ms, RECONNECT_MS)
 
     def _data(self, node_id: str) -> DataReport:
-        """Returns a replica's report, as far as it counts.
+        """Returns a replica's report, or NO_DATA if its data must be ignored.
 
-        A winner that we have overtaken has branched off from the replication id that we served. A replica
-        that has synced from it can look newer, but any copy that got further under our id is better.
+        A replica may have synced from an election winner that our re-election has overtaken. That data has
+        branched off from the replication id that we served. It can look newer, but any copy with a higher
+        offset under our id is better.
         """
         data = NO_DATA if node_id in self._declined else self._reports[node_id][1].data
         if not (self._is_from_older_rival(data) and self._is_strict()):
@@ -287,8 +293,11 @@ class Restart:
         return 0 < data.rival_epoch < self._me.config_epoch
 
     def _served_ids(self, data: DataReport) -> set[str]:
-        """A rival's copy may report after we have begun to serve the loaded data, under a new replication
-        id. Any other late copy may have writes that restored files lack.
+        """Returns the replication ids that we have served, against which `data` is checked for a branch.
+
+        A replica with an overtaken winner's data may report only after we have begun to serve under a new id,
+        so for it the id from before the restart counts too. For other replicas it does not, because they may
+        have writes that our files lack.
         """
         earlier = {self._served_id_at_start} if self._is_from_older_rival(data) else set()
         return earlier | {self._replication.served_id}
@@ -307,8 +316,10 @@ class Restart:
         }
 
     def _decisive_replicas(self) -> set[str]:
-        """Returns the replicas whose reports make all others irrelevant. There are none if our in-sync set
-        may be outdated: our files are an old copy, or no other voter could have shown that they are.
+        """Returns the replicas whose reports make all others irrelevant.
+
+        There are none if our in-sync set may be outdated. That is so if our files are an old copy, or if
+        there is no other voter that could have recognized them as one.
         """
         return set() if self._is_old_copy or len(self._voters.ids) < 2 else self._up_to_date_replicas()
 
@@ -378,8 +389,8 @@ class Restart:
         if self._is_old_copy and waited_ms < RECONNECT_MS:
             return True  # Running replicas that the copy does not list report within this time.
         up_to_date = self._up_to_date_replicas()
-        # If we voted for a successor before, it may have won without our hearing of it. Listed voters
-        # settle that by a re-election.
+        # If we voted for a successor before the restart, it may have won without our hearing of it. With a
+        # list of voters, a re-election settles that, so we need not wait.
         may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
         is_settled = (bool(up_to_date) or self._replication.data.state.is_complete) and not may_be_replaced
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
@@ -443,8 +454,9 @@ class Restart:
         if self._slot_map.can_be_failed_over() or not (
             source.owned or (is_our_primary and self._slot_map.primary_imports())
         ):
-            # The sender may be our new primary, whose claim has not arrived yet. It asks again, and heeds a
-            # refusal only if it has no slots. It then has a migration's record that our newer data lacks.
+            # The sender may be our new primary, whose claim has not arrived yet. Declining is safe, because a
+            # primary with slots ignores that and asks again. One without slots has only the record of a
+            # migration that our newer data no longer has.
             if is_our_primary and self._replication.primary_is_comparing:
                 ack = RestartedWithoutDataAck(*self._outbox.header(), has_data=False)
                 self._outbox.answer(source, ack)

@@ -39,7 +39,9 @@ class RestoredReplica:
         self._must_probe |= self._replication.restored_ms is not None
 
     def member_returned(self, peer: Peer) -> None:
-        """Notes what a replica has missed. Its files cannot tell its own downtime from that of its shard."""
+        """Notes for how long a returning replica has missed its primary's writes. The replica's own files do
+        not show whether the primary kept running while it was down.
+        """
         if peer.pong_received_ms or self._replication.restored_ms is not None:
             peer.returned_ms = self._env.now_ms
         if peer.failed and (primary := self._members.get(peer.primary_id or "")) is not None:

@@ -32,7 +32,9 @@ from starling.protocol.gossip.health import NodeHealth
 GRACE_MAX_MS = 2000
 HAND_OVER_RETRY_MS = 500
 DISK_LIMIT_MS = 500
-"""How long the others' fsyncs may take while this primary still accepts writes. A hand-over pauses them."""
+"""The time limit for the disk check while this primary still accepts writes. It is short, because writes are
+paused for as long as the election takes.
+"""
 DISK_LIMIT_MAX_MS = 20_000
 DISK_RETRY_MS = 2000
 BACKOFF_MAX_MS = 60_000
@@ -71,7 +73,7 @@ class StepDown:
     def status_reported(self, status: ReplicationStatus) -> None:
         me, now_ms = self._me, self._env.now_ms
         if self._online != status.online_replicas:
-            self.disk_check.end()  # It could wait for a replica that is gone.
+            self.disk_check.end()  # The check might be waiting for a replica that is gone.
         self._online = status.online_replicas
         self._has_save_failed &= not self._outbox.is_durable
         if self._has_asked and me.is_replica:
@@ -93,7 +95,8 @@ class StepDown:
 
     def config_save_failed(self) -> None:
         """Reacts to a disk error that keeps this node from voting, and from being elected."""
-        self._grace_ends_ms = 0  # One more failure could leave no majority to replace anyone.
+        # Hand over at once. Without our vote, one more failure could leave no majority for any election.
+        self._grace_ends_ms = 0
         self._has_save_failed = True
         status = self._manual_status
         if self._me.is_replica and status.is_pending and not status.is_chosen:
@@ -152,12 +155,14 @@ class StepDown:
             self._next_ms = self._env.now_ms + DISK_RETRY_MS
 
     def _disk_limit_ms(self) -> int:
-        """The less this primary serves, the slower an election may be."""
+        """Returns the time limit for the disk check. The less this primary can still serve, the more a slow
+        election is worth it.
+        """
         health = self._me.health
         if health is NodeHealth.SCRIPT_STUCK:
             return DISK_LIMIT_MAX_MS
         limit_ms = TIMEOUT_MS // 2 if health in _REFUSES_WRITES else DISK_LIMIT_MS
-        # Slow disks are better than one that hangs, but not than one that is as slow.
+        # If our own save hangs, accept slow disks too, as long as they are four times faster than ours.
         stalled_ms = self._outbox.save_ms if self._is_config_stalled() else 0
         return min(max(limit_ms, stalled_ms // 4), DISK_LIMIT_MAX_MS)
 

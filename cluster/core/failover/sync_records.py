@@ -64,8 +64,8 @@ class SyncRecords:
         self._me = self._members.me
         self._began_ms = self._env.now_ms
         self._forwarded: SyncRecord | None = None
-        """The last record that a candidate has forwarded. It admits its members even if an old vote of ours
-        keeps it from being stored, and never counts toward its author's majority.
+        """The last record that a candidate has forwarded. We may vote for the replicas that it lists, even if
+        a vote fence keeps us from storing it. It never counts toward the majority that its author needs.
         """
 
     def reset(self) -> None:
@@ -252,7 +252,8 @@ class SyncRecords:
         if not owner.owned:
             claimants += [each for each in self._members.others if self._members.supersedes(owner, each)]
         fences = [self._fence(each) for each in (owner, *claimants)]
-        # Their claims may be gone, after a restart or once they have stepped down.
+        # The shard's other primaries count even if we no longer have their claims, as after a restart or once
+        # they have stepped down.
         fences += [max(each.vote_fence, each.config_epoch) for each in self._of_other_primaries(owner)]
         return max(self._votes.granted.last_epoch_for_slots(owner.owned), *fences)
 
@@ -384,8 +385,9 @@ class SyncRecords:
     def counts_own_vote(self, *, may_skip_lease: bool) -> bool:
         """Returns whether this primary counts toward the majority that stores its own record.
 
-        Without a list, it shares one vote with the predecessor that may still count itself. A listed
-        voter has its own vote, and is bound by its promises like any other.
+        Without a list of voters, it has taken over the vote of its predecessor, which may still be counting
+        that vote for itself. With a list, it has its own vote, and is bound by its promises like any other
+        voter.
         """
         me = self._me
         if self._voters.keep_their_votes:

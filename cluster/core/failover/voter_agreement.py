@@ -37,7 +37,9 @@ from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal,
 
 REPEAT_MAX_MS = 800
 DELAY_MS = 20
-"""The least time before a node asks for its own vote to move. The claims of one move arrive meanwhile."""
+"""The minimum delay before a node proposes a list that adds or removes itself. It lets all the claims of one
+slot move arrive first.
+"""
 _SERIES = 1 << 32
 
 
@@ -103,8 +105,10 @@ class VoterAgreement:
             self._spread()
 
     def _new_series(self) -> int:
-        """Returns the version for a list that no earlier list has agreed on. It is random, so that two such
-        lists differ, and grows with the epoch, so that it also beats a list that a downgrade has erased here.
+        """Returns the version for a list that does not follow from an agreed one.
+
+        The version is random, so that two such lists differ. It also grows with the epoch, so that it exceeds
+        that of any earlier list, even one that this node has forgotten in a downgrade.
         """
         last = max(self._voters.sharded_list.agreed.version // _SERIES, min(self._epochs.current, 1 << 28))
         return (last + 1) * _SERIES + self._env.rng.randrange(_SERIES // 2)
@@ -189,7 +193,9 @@ class VoterAgreement:
     # The proposer
 
     def ask_for_vote_of(self, primary_id: str) -> None:
-        """Has this replica listed in place of the primary that it was elected to replace. "" cancels."""
+        """Proposes to list this replica as a voter, in place of the primary that it was elected to replace.
+        An id of "" cancels that.
+        """
         if primary_id != self._replaced_id:
             self._replaced_id, self._due_ms = primary_id, None
 
@@ -277,7 +283,7 @@ class VoterAgreement:
         else:
             ids = {*self._voters.ids} - round_.accepted.keys()
         header = *self._outbox.header(), self._voters.sharded_list.agreed.version
-        # Our own answer has the others counted again, in case that fewer are needed by now.
+        # Always ask ourselves too. Our answer triggers a recount, and fewer answers may be needed by now.
         for peer in map(self._members.peers.get, sorted({*ids, self._me.node_id})):
             if peer is not None and peer.supports(Capability.AGREED_VOTERS):
                 self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
@@ -316,7 +322,9 @@ class VoterAgreement:
         return VoterList(0, agreed.version + 1 if agreed.ids else self._new_series(), wanted)
 
     def _is_quorum(self, ids: Collection[str]) -> bool:
-        """The first list also needs every slot owner that is not FAIL, because their views may differ."""
+        """Returns whether these nodes are enough to choose a list. That takes a majority. The first list also
+        needs every slot owner that is not FAIL, because they may disagree on who the voters are.
+        """
         voters = self._voters
         if not (voters.keep_their_votes or all(peer.node_id in ids or peer.failed for peer in voters.peers)):
             return False

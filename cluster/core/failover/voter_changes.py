@@ -84,7 +84,9 @@ class VoterChanges:
             self._outbox.emit(ClusterEvent("notice", text, "voters", voters=voters.ids))
 
     def has_left(self, node_id: str) -> bool:
-        """Returns whether no list that can still win an election needs this member's vote."""
+        """Returns whether this member can stop without costing a vote: a list without it is agreed, or the
+        cluster is sharded.
+        """
         voters = self._voters
         return voters.unsharded_list is None or (node_id not in voters and self._is_agreed())
 
@@ -116,7 +118,8 @@ class VoterChanges:
         if not (message.is_fenced and self._me.owned):
             self._stored_by.add(source.node_id)
         elif self._planned is not None and self._is_agreed() and not self._may_issue(self._planned):
-            # The change needs this voter, whose vote in a lost election stands until we win a later one.
+            # The change needs this voter's ack. It has voted against us in an election that failed, and that
+            # vote stands until we are re-elected.
             self._reelection.start_soon()
 
     def _lacking(self) -> list[Peer]:
@@ -132,7 +135,8 @@ class VoterChanges:
 
     def tick(self) -> None:
         if (wanted := self._next_list()) != self._planned:
-            # A voter may have died since its last ack, and a change that relies on it could never be undone.
+            # Collect new acks. A voter may have died since its last one, and a list that has no majority
+            # without it could never be changed again.
             self._planned, self._stored_by, self._next_ms = wanted, set(), 0
         if wanted is not None and self._may_issue(wanted):
             self.adopt(wanted)
@@ -167,7 +171,9 @@ class VoterChanges:
         return VoterList(me.config_epoch, known.version + 1, tuple(sorted(wanted)))
 
     def _may_issue(self, wanted: VoterList) -> bool:
-        """A change needs the current list to be agreed, and a majority of the new one to be there."""
+        """Returns whether to issue `wanted` now. To change the voters, the current list must be agreed, and a
+        majority of the new list must have just answered.
+        """
         present = [each for each in wanted.ids if each in self._stored_by or each == self._me.node_id]
         return wanted.ids == self._voters.ids or (self._is_agreed() and 2 * len(present) > len(wanted.ids))
 
@@ -185,7 +191,7 @@ class VoterChanges:
         return peer is not None and not peer.failing
 
     def _wanted(self, ids: Set[str]) -> Set[str]:
-        """Returns the voters after the next change, which is none if they match the shard's members."""
+        """Returns the voters after the next change, or the same ones if they match the shard's members."""
         members, management = self._members, self._management
         me = self._me.node_id
         shard = {me, *members.replica_index.of(me)} - {self._leaving_id()}

@@ -34,18 +34,22 @@ ROUND_MS = 250
 RECHECK_MS = 2000
 """While another process objects, this one asks a single member at this interval."""
 RESTART_MS = 5000
-"""A process that has objected must be silent for the node timeout and this long, so that it can restart."""
+"""After another process has objected, this one joins only once that process has been silent for the node
+timeout plus this long, which gives it time to restart.
+"""
 GATHER_MS = 100
 """After an ordinary restart, how long to wait for the seeds and for further members."""
 LOG_ROUND = 20
-"""The round in which a node that is still unconfirmed says so."""
+"""The round in which a node logs that no member has confirmed its id yet."""
 WITNESSES = 3
 ANSWERS_MAX = ASKED_MAX = 128
 
 
 @dataclass(eq=False, repr=False)
 class IdentityCheck:
-    """`start_over` takes a new node id. `joined` is called with whether this node's files are old."""
+    """Runs the check for this process. The callback `start_over` gives the node a new id. `joined` is called
+    when it may join, with True if its files are an old copy.
+    """
 
     _env: parts.Environment
     _outbox: parts.Outbox
@@ -65,14 +69,16 @@ class IdentityCheck:
         self._run = self._rival_run = self._rounds = self._known_incarnation = 0
         self._round_ms = self._env.now_ms
         self._wait_ms = self._objection_ms
-        """How much longer nobody must object. Only rounds with an answer count, as we may be cut off."""
+        """The time that must still pass without an objection before this node joins. Only rounds in which a
+        member answers count, because no objection can reach a node that is cut off.
+        """
         self._is_answered = False
         self._join_ms: int | None = None
         self._reporter: Peer | None = None
         """The member that has passed on an objection in this round."""
         self._awaited: set[str] = set()
         self._asked: set[Address] | None = None
-        """The addresses asked in this round, or None if it is not to ask any contact."""
+        """The addresses asked in this round, or None if update() must not ask further ones in this round."""
         self._answers: dict[str, IdStatus] = {}
         self._unlisted: Address | None = None
         """The address of a node that lists us as a member, although we do not list it."""
@@ -84,8 +90,9 @@ class IdentityCheck:
 
     @property
     def pauses_timers(self) -> bool:
-        """Whether the outcome is near, so that this node need not begin to suspect the members. If none of
-        them answers, the other timers must run, because they find members that have moved.
+        """Whether the core's other timers should wait, because the check is about to end and they would only
+        start to suspect the members. If no member answers, they must run, since they find members that have
+        moved.
         """
         if self._identity.is_held or self._identity.holder_address or not self._members.others:
             return False
@@ -99,8 +106,8 @@ class IdentityCheck:
         return min(self._round_ms, self._join_ms or self._round_ms)
 
     def update(self) -> None:
-        """Asks wherever this node would have sent a message, such as at its seeds. That finds members which
-        have moved, and the original cluster if all directories were copied.
+        """Sends IdCheck to each address for which the outbox has dropped a message, such as the seeds. That
+        finds members which have moved and, if a whole cluster was copied, the original cluster.
         """
         if self._asked is not None and len(self._asked) < ASKED_MAX:
             for address in self._outbox.contacts:
@@ -150,12 +157,15 @@ class IdentityCheck:
             self._asked.add(address)
         check = IdCheck(*self._outbox.header(), self._run, self._me.host, self._me.bus_port)
         self._outbox.send(address, check, reliable=True)
-        # The keys for datagrams belong to a node id, so two processes would keep replacing each other's.
+        # Use only TCP while another process has our id. Datagrams are encrypted with keys per node id, so the
+        # two processes would keep replacing each other's keys.
         if not self._identity.holder_address:
             self._outbox.send(address, check)
 
     def capabilities_answered(self, peer: Peer) -> None:
-        """Every release sends that answer to the member's address, so this process must be there."""
+        """Handles a member's answer to our query for its capabilities. Every release sends that to the
+        address that it knows for our id, so it confirms this process even if the member lacks IdCheck.
+        """
         if peer.lacks(Capability.ID_CHECK):
             self._note_answer(peer.node_id, is_ours=True)
         elif self._asked is None and peer.node_id in self._awaited:
@@ -179,7 +189,9 @@ class IdentityCheck:
             self._receive_answer(source, status)
 
     def receive_own_check(self, source: Address, check: IdCheck) -> None:
-        """Objects directly, because this node may be the only seed that a copied cluster asks."""
+        """Objects to an IdCheck for our own id. No other member may get that check, because this node may be
+        the only seed that a copied cluster asks.
+        """
         if check.run != self._run and self._identity.is_confirmed and self._members.others:
             me = self._me.member_fact()
             status = IdStatus(*self._outbox.header(), check.run, me.node_id, Finding.IN_USE, me)
@@ -223,8 +235,9 @@ class IdentityCheck:
             self._note_answer(status.sender, is_ours=status.finding is Finding.AT_ADDRESS)
 
     def _is_from_our_cluster(self, status: IdStatus) -> bool:
-        """After CLUSTER FORGET or RESET SOFT, nodes that we have left still list us. A member of a
-        self-managing cluster cannot leave it with its id.
+        """Returns whether an answer that lists us as a member is relevant. It may come from a cluster that we
+        have left by CLUSTER FORGET or RESET SOFT. That cannot happen in a self-managing cluster, which a node
+        leaves only by taking a new id.
         """
         is_known = self._members.get(status.sender) is not None or bool(self._management.cluster_id)
         is_known |= self._management.is_blank and self._old_copy.is_shown_by(status)
@@ -264,7 +277,8 @@ class IdentityCheck:
         # If all members that we know have been replaced, no gossip would bring us the new ones.
         unlisted = None if any(map(self._members.get, self._answers)) else self._unlisted
         if is_old:
-            # Go beyond the numbers that the other process has reserved, and avoid a tie with a third.
+            # Skip the incarnation numbers that the other process has reserved. The random part avoids a tie
+            # with a third copy.
             above = self._known_incarnation + INCARNATIONS_AHEAD + self._env.rng.randrange(INCARNATIONS_AHEAD)
             self._announcer.raise_incarnation(min(above, COUNTER_MAX - INCARNATIONS_AHEAD))
             self._old_copy.adopt(answers)
@@ -274,12 +288,16 @@ class IdentityCheck:
         self._joined(is_old)
 
     def _meet_unlisted(self) -> None:
-        """Repeated until a member answers, as a node with outdated passwords admits nobody at first."""
+        """Sends MEET to a node that lists us although we do not list it. This is repeated until a member
+        answers, because this node admits nobody while its passwords may be outdated.
+        """
         if self._unlisted is not None:
             self._membership.join(self._unlisted, self._management.cluster_id)
 
     def end(self, *, is_confirmed: bool) -> None:
-        """Also called when this node takes a new id, which needs no check."""
+        """Ends the check, and lets this process use its id. Also called for a new id, which needs no
+        check.
+        """
         self._answers.clear()
         self._join_ms, self._unlisted, self._known_incarnation = None, None, 0
         self._round_ms = self._env.now_ms + ROUND_MS

@@ -39,13 +39,15 @@ class OldCopy:
     def __post_init__(self) -> None:
         self._me = self._members.me
         self._last_incarnation = self._me.incarnation
-        """No process has gone beyond this, unless our nodes.conf is old."""
+        """The incarnation from nodes.conf. If a member knows a higher one for our id, that file is old."""
         self._proven: Position | None = None
         self._was_replica = self._me.is_replica
         self._has_taken_over = False
 
     def took_over(self) -> None:
-        """An operator may choose this copy before the members have answered."""
+        """Notes a CLUSTER FAILOVER TAKEOVER. The operator has chosen this data, even if it turns out to be
+        old.
+        """
         self._has_taken_over = True
 
     def data_loaded(self, loaded: DataReport) -> None:
@@ -55,7 +57,9 @@ class OldCopy:
         return status.member is not None and status.member.incarnation > self._last_incarnation
 
     def is_shown_by(self, status: IdStatus) -> bool:
-        """Returns whether a member knows of something that this node had saved before it announced it."""
+        """Returns whether a member's answer shows that our files are old. A node saves these facts before it
+        announces them, so current files cannot lack one that a member knows.
+        """
         member, claim, record, proven = status.member, status.claim, status.record, self._proven
         if member is None or claim is None:
             return False
@@ -63,7 +67,8 @@ class OldCopy:
             return True
         if record is not None and record.primary_id == member.node_id and self._is_news(record):
             return record.config_epoch >= self._me.config_epoch
-        # Under an earlier replication id, a failover may have discarded the last writes.
+        # A higher offset under one of our earlier replication ids proves nothing, because a failover may have
+        # discarded those writes.
         return bool(
             proven and status.saved_offset > proven.offset and status.saved_id not in dict(proven.ancestors)
         )
@@ -104,8 +109,9 @@ class OldCopy:
             self._epochs.set_config_epoch(self._epochs.start())
 
     def _resume(self, claim: ClaimFact) -> None:
-        """Keeps the slots that the members know as ours. Our old claim would leave them without an owner,
-        and no replica could take them over. Slots that we have lost need nothing, as their epochs decide.
+        """Claims the slots that the members know as ours. Announcing the copy's old claim would leave the
+        newer slots without an owner, and no replica could take them over. Slots that we have lost since need
+        no handling, because their owners have higher epochs.
         """
         me, slots = self._me, claim.slots
         epoch = (self._members.my_primary() or me).config_epoch

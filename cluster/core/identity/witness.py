@@ -31,7 +31,9 @@ class Witness:
     def receive_check(self, source: Address, check: IdCheck) -> None:
         announced = Address(check.host or source.host, check.bus_port, source.by_link)
         self._reply_to[check.sender, check.run] = tuple(dict.fromkeys((source, announced)))
-        if self._outbox.is_muted:  # If all members have moved, this may be the only one that we can find.
+        # This node is still checking its own id. If all members have moved, the sender may be the only one
+        # that it can find.
+        if self._outbox.is_muted:
             self._outbox.note_contact(source)
             self._outbox.note_contact(announced)
         if len(self._reply_to) > CHECKS_KEPT:
@@ -50,7 +52,9 @@ class Witness:
             self._outbox.send(address, status, reliable=address.by_link)
 
     def notify_moved(self, peer: Peer, old: MemberFact) -> None:
-        """A process at a member's old address gets no other message, and would go on serving."""
+        """Notifies a member's old address that the id has moved. A process that still runs there gets no
+        other message, and would go on serving.
+        """
         if is_elsewhere(old, peer) and peer.supports(Capability.ID_CHECK):
             status = self._status(peer.node_id, 0, Finding.MOVED)
             self._outbox.send(Address(old.host, old.bus_port), status, reliable=self._outbox.came_by_link)

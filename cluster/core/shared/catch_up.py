@@ -22,7 +22,9 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.shared_messages import StampReply, StampRequest
 
 FIRST_REPEAT_MS: Final = 10
-"""A node that has just started or joined knows the voters, and is known to them, only a moment later."""
+"""The first repeat comes soon, because a node that has just started or joined needs only a moment to learn of
+the voters, and they of it.
+"""
 TAKEOVER_MS: Final = 60_000
 BATCH: Final = 64
 """How many voters are asked at once, so that their replies fit into the UDP buffer."""
@@ -53,10 +55,12 @@ class CatchUp:
         self._repeat_ms = FIRST_REPEAT_MS
         self._replies: dict[str, StampReply] = {}
         self._older: set[str] = set()
-        """The voters whose release shares nothing."""
+        """The voters that run a release without shared state."""
 
     def begin(self, *, is_new: bool = False) -> None:
-        """Starts over, because this node may have missed changes. One that `is_new` is in no cluster yet."""
+        """Starts the check again, because this node may have missed changes. `is_new` says that the node is
+        in no cluster yet.
+        """
         self._is_needed, self._is_new = True, is_new
         self.due_ms = self.needed = None
         self._replies.clear()
@@ -71,7 +75,9 @@ class CatchUp:
 
     @property
     def is_forced(self) -> bool:
-        """Whether an operator has just given up what only absent members have, by a takeover."""
+        """Whether an operator has just run CLUSTER FAILOVER TAKEOVER here, and so has given up the changes
+        that only absent members have.
+        """
         return self._env.now_ms < self._forced_until_ms
 
     def update(self) -> None:
@@ -145,7 +151,8 @@ class CatchUp:
         replies = self._replies.values()
         if len(replies) + len(self._older) >= reply.quorum and self._is_majority():
             newest = max(replies, key=lambda each: (each.record_term, each.record_number, each.recorded))
-            # A takeover or a coordinator of an earlier release can leave the record behind the members.
+            # Members can have a newer version than the record names, after a takeover or under a coordinator
+            # of an earlier release.
             needed = max(NO_STAMP if self.is_forced else newest.recorded, *(each.agreed for each in replies))
             self.needed = needed if self.needed is None else min(self.needed, needed)
 

@@ -1,7 +1,8 @@
 """The coordinator's side of the shared state: turns requested edits into the next version, and answers them.
 
-A *draft* is staged on the disks of a majority before a record names it. Records travel with votes, so one
-could otherwise win whose content died with its coordinator.
+The next version is first a *draft*. A majority must have it on disk before the autopilot's record names it.
+Records spread with failover votes, so such a record could otherwise become the agreed one although the only
+copy of the draft had died with the coordinator.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ _CONFLICT: Final = "TRYAGAIN Another client has changed the same user, setting o
 
 @dataclass(slots=True)
 class _Request:
-    """`stamp` is that of the draft or agreed version that has the edits."""
+    """A member's pending request. `stamp` identifies the draft or agreed version that contains its edits."""
 
     sender: str
     edits: tuple[Edit, ...] = field(repr=False)
@@ -56,7 +57,7 @@ class _Request:
 
 @dataclass(eq=False, repr=False)
 class Editor:
-    """Lives for one term."""
+    """Handles the edit requests of one coordinator term. Each term gets a new instance."""
 
     _env: parts.Environment
     _outbox: parts.Outbox
@@ -104,7 +105,9 @@ class Editor:
         return True
 
     def advance(self, agreed: Stamp) -> Stamp:
-        """Takes the stamp of the latest record, which must be agreed, and returns that of the next one."""
+        """Makes progress on the requests. Takes the shared state's stamp in the latest record, which must be
+        agreed, and returns the stamp for the next record.
+        """
         reports = filter(None, map(self._polling.recent_report, self._members.ids))
         statuses = {each.sender: each.condition.shared for each in reports}
         statuses[self._members.me.node_id] = self._store.status

@@ -22,7 +22,9 @@ _NONCE: Final = bytes(12)
 
 
 class Encryption:
-    """`secret` returns that many random bytes. An invalid key or message raises MalformedFrame."""
+    """Holds this node's key pair. `secret(n)` returns n random bytes. An invalid key or message raises
+    MalformedFrame.
+    """
 
     def __init__(self, secret: Callable[[int], bytes]) -> None:
         self.secret = secret

@@ -81,7 +81,8 @@ class EditForwarder:
 
     def receive(self, reply: EditReply) -> None:
         pending = self.pending.get(reply.request_id)
-        # The refusal of an earlier coordinator says nothing about the copy that its successor may have.
+        # Ignore an earlier coordinator's refusal, because its successor may have the same request and accept
+        # it.
         if pending is None or pending.reply is not None or reply.term < self._management.saved.term:
             return
         if reply.outcome is not EditOutcome.SEND_EDITS:
@@ -97,7 +98,7 @@ class EditForwarder:
     def update(self, coordinator_id: str) -> None:
         now_ms = self._env.now_ms
         for request_id, pending in list(self.pending.items()):
-            # The answer waits for its version, so that the client can read its change here.
+            # Answer only once this node has the new version, so that the client can read its change here.
             reply = pending.reply
             if now_ms >= pending.expires_ms or (reply and self._transfer.obtain(reply.stamp, reply.sender)):
                 self._answer(request_id)

@@ -26,7 +26,9 @@ _CHECKSUM_BYTES: Final = 32
 
 @dataclass(eq=False, repr=False)
 class Store:
-    """`content` is agreed and in effect. `staged` is a successor that may never be agreed, or EMPTY."""
+    """`content` is the agreed version, which is in effect. `staged` is a draft of the next version, which may
+    never be agreed, or EMPTY.
+    """
 
     _env: parts.Environment
     _outbox: parts.Outbox
@@ -46,7 +48,9 @@ class Store:
 
     @property
     def stamp(self) -> Stamp:
-        """That of `content`, unless it is left over from another cluster, which must not spread here."""
+        """The stamp of `content`, or NO_STAMP if that is left over from another cluster and must not
+        spread.
+        """
         return (
             self.content.stamp if self.content.header.cluster_id == self._management.cluster_id else NO_STAMP
         )
@@ -71,7 +75,9 @@ class Store:
         return is_slow or bool(self.save_error) or (self._was_slow and now_ms < self._tested_until_ms)
 
     def test_disk(self) -> None:
-        """Keeps `disk_fails` up to date, since nothing is staged while no coordinator can be elected."""
+        """Saves the file only to update `disk_fails`. Failing disks can prevent the election of a
+        coordinator, and then no draft arrives that would show the failure.
+        """
         if not self._saving and self._env.now_ms >= self._tested_until_ms:
             self._save()
 
@@ -83,7 +89,7 @@ class Store:
         self._save()
 
     def commit(self, content: Content) -> None:
-        """Puts agreed content into effect, unless newer content is."""
+        """Puts agreed content into effect, unless this node already has newer content."""
         if content.stamp > self.stamp:
             self._replace(content, self.staged if self.staged.stamp > content.stamp else EMPTY)
 

@@ -34,7 +34,9 @@ class _Fetch:
 
 @dataclass(eq=False, repr=False)
 class Transfer:
-    """It has no timer: a lost request is repeated when a poll or a caller asks for the version again."""
+    """Fetches one version at a time. There is no timer: a lost request is repeated when a poll or a caller
+    asks for the version again.
+    """
 
     _env: parts.Environment
     _management: parts.Management
@@ -46,7 +48,9 @@ class Transfer:
         self._fetch: _Fetch | None = None
         self._poll: Poll | None = None
         self._served: dict[tuple[Stamp, int], bytes] = {}
-        """The latest transfers of several chunks, which must be able to finish while changes go on."""
+        """The data of the latest transfers that need several chunks. It is kept so that they can finish even
+        if the shared state changes meanwhile.
+        """
 
     def reset(self) -> None:
         self._fetch = self._poll = None
@@ -108,7 +112,8 @@ class Transfer:
     def _finish(self, fetch: _Fetch, content: Content, source_id: str) -> None:
         self._fetch = None
         if content.stamp != fetch.stamp and fetch.base is not EMPTY:
-            # Our version is no ancestor, as after a takeover, or has entries whose tombstones are gone.
+            # The changes alone did not give the right digest, so fetch everything. Our version may be from
+            # the other side of a takeover, or have deleted entries whose tombstones the sender has dropped.
             self._fetch = _Fetch(fetch.stamp, EMPTY, fetch.is_agreed)
             self._request(self._fetch, source_id)
         elif content.stamp == fetch.stamp and content.header.cluster_id == self._management.cluster_id:

@@ -1,15 +1,15 @@
 """Spreads directives through the members' memory while disks fail, since the remedy must not need a disk.
 
-There is no agreement without disks, so the last writer wins. Each change of a directive has a *serial*, which
-is stored with it. An unstored value is in force until a value with the same or a higher serial is stored.
+There is no agreement without disks, so the last writer wins. Each change of a directive has a *serial*: the
+Unix time, raised above every serial that its author knows for that directive. An unstored value stays in
+force until a value with the same or a higher serial is stored. So an earlier change that a slow disk
+completes late does not undo a later one.
 
-So an earlier change that a slow disk completes late does not undo a later one.
-
-1. A member whose change is late asks the voters to test their disks. If none fails, it keeps waiting.
-2. It sends the value to all members, with a *serial*: its Unix time, raised above every serial that it knows
-   for that directive. The highest serial wins. Each member repeats its values to a random one every second,
-   and to any that catches up.
-3. The coordinator submits them as an ordinary change until that succeeds.
+1. If a member's change takes too long, the member asks the voters to test their disks. If no disk fails, it
+   keeps waiting.
+2. Otherwise it sends the value to all members. Each member passes its unstored values on to a random member
+   every second, and to any node that is catching up.
+3. The coordinator submits the unstored values as an ordinary change, until that succeeds.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ MAY_BE_UNSTORED: Final[frozenset[Key]] = frozenset(
     for name, option in DIRECTIVES.items()
     if option.shared and not option.secret and name not in _ACCESS_RULES
 )
-"""A restart must never undo an answered change of who has access."""
+"""Passwords and access rules are excluded, because a restart must never undo an answered change of access."""
 _AUTHORS: Final = 1 << 16
 _SERIAL_MAX: Final = 1 << 63
 
@@ -89,7 +89,9 @@ class Unstored:
         return not any(peer.lacks(Capability.UNSTORED_SETTINGS) for peer in self._members.others)
 
     def next_serial(self, key: Key, unix_ms: int) -> int:
-        """The clock only orders changes whose authors did not know of each other, and the id breaks ties."""
+        """Returns a serial above all that this node knows for the directive. The clock matters only between
+        changes whose authors did not know of each other, and the node id breaks ties.
+        """
         count = max(unix_ms, max(self._serial, self._latest_serial(key)) // _AUTHORS + 1)
         self._serial = count * _AUTHORS + int(self._members.me.node_id, 16) % _AUTHORS
         return self._serial
@@ -125,7 +127,9 @@ class Unstored:
             self._outbox.emit_first(SharedChanged())
 
     def spread(self, entries: Mapping[Key, Entry]) -> None:
-        """Adds this node's change, if any. Then asks the voters, and the members that lack a change."""
+        """Adds this node's change, if any. Then sends the unstored values to the voters and to the members
+        that have not confirmed them, and asks those nodes to test their disks.
+        """
         if entries:
             self._merge(entries)
             self.lacking = {peer.node_id for peer in self._members.others}

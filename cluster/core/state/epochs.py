@@ -20,15 +20,15 @@ class Epochs:
         self.last_vote = 0
         """After a restart, this node votes only above this epoch."""
         self.inherited = 0
-        """Up to this epoch, votes and grants that this node does not know may bind it. They are those of
-        earlier voters, or its own from before a restart.
+        """The highest epoch in which this node may be bound by votes and grants that it does not remember:
+        those of earlier voters, or its own from before a restart.
         """
 
     def restore(self, current: int, last_vote: int) -> None:
         self.current, self.last_vote, self.inherited = current, last_vote, last_vote
 
     def reset(self) -> None:
-        """Only for a node that takes a new id, which no earlier vote binds."""
+        """Resets the epochs. This is safe only if the node takes a new id, which no earlier vote binds."""
         self.current = self.last_vote = self.inherited = self._me.config_epoch = 0
         self._outbox.save(durable=True)
 
@@ -56,6 +56,6 @@ class Epochs:
         self.inherited = self.last_vote
 
     def set_config_epoch(self, epoch: int) -> None:
-        """The caller announces the change."""
+        """Sets this node's config epoch. The caller must announce the change."""
         self._me.config_epoch, self.current = epoch, max(self.current, epoch)
         self._outbox.save(durable=True)

@@ -35,7 +35,9 @@ class Identity:
         self._outbox.mute(is_muted=True)
 
     def members_have_check(self) -> bool:
-        """Returns whether any running member would answer an IdCheck, so that silence proves nothing."""
+        """Returns whether the members support IdCheck. If so, their silence means that they are down or
+        unreachable, and must not count as consent.
+        """
         known = {peer.capabilities for peer in self._members.others if peer.capabilities is not None}
         if not known:
             return self._members_had_check and bool(self._members.others)

@@ -214,7 +214,7 @@ class Members:
         _put(self.failed_primaries, peer.node_id, peer.failed and peer.owned != 0)
 
     def set_owned(self, peer: Peer, slots: int) -> None:
-        """An owner of slots counts as a primary, even before its own claim says so."""
+        """Sets a peer's slots. An owner of slots counts as a primary, even before its own claim says so."""
         peer.owned, peer.is_replica = slots, peer.primary_id is not None and not slots
         if peer.node_id in self.failing:
             self.failure_flags_changed(peer)
@@ -229,7 +229,7 @@ class Members:
         self.changes += 1
 
     def set_my_claims(self, slots: int) -> None:
-        """The caller announces the change."""
+        """Sets the slots that this node claims. The caller must announce the change."""
         self.me.claims = slots
 
     def reserve_incarnations(self, up_to: int) -> None:

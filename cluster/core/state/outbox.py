@@ -136,7 +136,9 @@ class Outbox:
 
     @property
     def disk_allowance_ms(self) -> int:
-        """What slow disks add to a request to the voters. Each side may have to finish two saves."""
+        """The time to add to the timeout of a request to the voters, to allow for slow disks. Both the sender
+        and the voter may have to finish two saves.
+        """
         return 4 * min(self.save_ms, SAVE_MAX_MS)
 
     def save_in_background(self) -> None:

@@ -10,7 +10,9 @@ from starling.cluster.core.data.slot_marks import SlotMark
 
 
 class ReplicatedSlots:
-    """They are part of the data, so the server reports each change that it finds in the stream or a file."""
+    """This state is replicated and saved with the data, so the server reports each change that it finds in
+    the replication stream or in a file.
+    """
 
     def __init__(self) -> None:
         self._marks: dict[int, SlotMark] = {}

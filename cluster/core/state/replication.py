@@ -98,7 +98,10 @@ class Replication:
         me.link_down = self._env.settings.unsharded and is_stale
 
     def _update_age(self, status: ReplicationStatus, primary: Peer | None) -> None:
-        """A working link does not show that the data is fresh, because it may carry a long backlog."""
+        """Updates `data_age_ms`. A working link does not show that the data is fresh, because the replica may
+        be far behind. So the age is reset only on reaching an offset that the primary has reported on the
+        bus.
+        """
         now_ms = self._env.now_ms
         if primary is None or status.offset >= min(self._owed_offset, primary.replication_offset):
             has_answered = primary is not None and primary.pong_received_ms >= self._status_ms
@@ -115,14 +118,19 @@ class Replication:
             self._outbox.save(durable=True)
 
     def data_loaded(self, state: DataState, verified: SavedData | None) -> None:
-        """A primary's data stays current unless it has to be compared."""
+        """Records the state of the data loaded at startup. On a primary, the state changes only if the data
+        has to be compared with that of replicas.
+        """
         self.data_saved(verified)
         if self._me.is_replica:
             self.data.loaded(state)
             self._loaded_ms, self.data_source = self._env.now_ms, verified.source if verified else None
 
     def note_last_write(self, source: Peer, offset: int) -> None:
-        """A replica whose link has just broken stays electable, as in Redis: its primary may be dying."""
+        """Handles the primary's report of its last write. Lacking it counts only if this replica has
+        restarted or failed to reconnect. If the link has just broken, the primary may be dying, so the
+        replica stays electable, as in Redis.
+        """
         is_cut_off = (self.sync_failed and not self.link_up) or self.restored_ms is not None
         if is_cut_off and source.node_id == self._me.primary_id and offset > self.offset:
             self.has_missed_writes = True
@@ -130,8 +138,8 @@ class Replication:
     # Changes of role
 
     def follow(self, primary_id: str, *, same_data: bool, has_all_writes: bool) -> None:
-        """Called before this node becomes a replica. Its data stays electable only within its shard, and
-        that of a primary only with all acknowledged writes.
+        """Called before this node becomes a replica. It can be elected with its present data only if it stays
+        in its shard. A former primary must also have all acknowledged writes.
         """
         me = self._me
         if primary_id != me.primary_id:

@@ -26,7 +26,9 @@ _BETWEEN_LISTS = 1
 
 @value
 class SavedVoterList:
-    """A sharded cluster's list of voters, and the ballot and successor that this node has last agreed to."""
+    """A sharded cluster's agreed list of voters, and this node's Paxos state for the next list: the ballot
+    that it has promised, and the proposal that it has accepted.
+    """
 
     agreed: VoterList = NO_LIST
     ballot: int = 0
@@ -91,7 +93,9 @@ class Voters:
         self._store(SavedVoterList(known.agreed, ballot, accepted or known.accepted), self.unsharded_list)
 
     def await_list(self, *, is_due: bool) -> None:
-        """While a first list is due, no majority is counted."""
+        """Sets whether the cluster needs a first list of voters. Until it has one, nothing counts as a
+        majority.
+        """
         self._awaits_list = is_due
 
     # Who votes
@@ -127,7 +131,7 @@ class Voters:
         return self._members.ids if self.include_replicas else {*self.ids, *self._members.primary_ids}
 
     def lag_behind_owners(self) -> bool:
-        """Returns whether a vote has yet to follow the slots."""
+        """Returns whether the list of voters has yet to be updated to the current slot owners."""
         return self.hand_over_state and self.ids != self._members.primary_ids
 
     # Elections
@@ -150,7 +154,7 @@ class Voters:
         return ours if ours is not None and (shown is None or shown.recency < ours.recency) else None
 
     def last_epoch_of_former_voters(self) -> int:
-        """Returns up to which epoch voters may have voted that left without handing over their state."""
+        """Returns the highest epoch in which a former voter may have voted without passing that vote on."""
         return (self.unsharded_list or NO_LIST).ballot
 
     # Counting
