@@ -1,6 +1,7 @@
 """Compares a configuration with the directives and users in force.
 
-No password or hash is passed on: even a client that may read those in force has no right to those in a file.
+The result contains no password or hash. A client may be allowed to read the passwords that are in force, but
+that does not extend to those in a file.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ class Configured(NamedTuple):
 
 
 def evaluate(options: ServerOptions, acl_text: str) -> Configured:
-    """Raises UserError."""
+    """Returns the directives and users that this configuration defines. Raises UserError."""
     users = Users(all_channels=options.acl_pubsub_default == "allchannels")
     define_users(users, options, acl_text)
     has_line = any(name == "default" for name, *_ in options.user) or any(
@@ -54,7 +55,9 @@ def _is_same(name: str, one: ServerOptions, other: ServerOptions) -> bool:
 
 
 def _shown(options: ServerOptions, name: str) -> bytes:
-    """What CONFIG GET leaves out, such as the new name of a renamed command, is a secret too."""
+    """Returns a directive's value, or a placeholder for a secret. Whatever CONFIG GET leaves out, such as the
+    new name of a renamed command, is a secret too.
+    """
     option = DIRECTIVES[name]
     if option.secret or not option.shown:
         return _HIDDEN if options.value(option) else b""
@@ -70,7 +73,9 @@ def _masked(rules: bytes | None, other: bytes | None, mark: bytes) -> bytes | No
 
 @dataclass
 class Comparison:
-    """`maxclients` is the value that the limit on open files has allowed at the start."""
+    """Compares the configuration as it is `now` with the `live` values. `started` is the configuration at
+    startup, and `maxclients` is the value that the limit on open files allowed then.
+    """
 
     now: Configured
     started: Configured
@@ -79,7 +84,9 @@ class Comparison:
     maxclients: int
 
     def directives(self, shape: Shape) -> Iterator[FileDifference]:
-        """The `shape` of a self-managing cluster is in force, whatever the node's own directives say."""
+        """Yields the directives that differ. In a self-managing cluster, cluster-shards and cluster-replicas
+        are compared with the agreed `shape`, and not with the node's own live values.
+        """
         options = self.now.options
         is_shaped = shape.shards and (options.cluster_shards or options.cluster_unsharded)
         sizes = {"cluster-shards": shape.shards, "cluster-replicas": shape.replicas} if is_shaped else {}
@@ -91,7 +98,9 @@ class Comparison:
                 yield self._directive(name, _shown(self.live, name))
 
     def _is_expected(self, name: str) -> bool:
-        """Whether a different value is no operator's change, or is reported in another form."""
+        """Whether a difference should be left out, because the node has caused it by itself or because it is
+        reported elsewhere.
+        """
         options, live, option = self.now.options, self.live, DIRECTIVES[name]
         match name, self._source(name):
             case "replicaof", _:
@@ -103,7 +112,9 @@ class Comparison:
             case "maxclients", "default":
                 return live.maxclients == self.maxclients and name not in self.started.options.given
             case _, "flag" if not option.shared and options.value(option) == option.default:
-                return True  # `starling up` keeps the autopilot and its ports off like this at first.
+                # `starling up` uses such flags to keep the autopilot and its ports off until the cluster has
+                # formed.
+                return True
         is_secret_replaced = name.endswith("-file") and option.immutable and not self._is_edited(name)
         is_derived = options.is_derived(name) and live.is_derived(name)
         return name in _COMPARED_BY_EFFECT or is_derived or is_secret_replaced
@@ -115,7 +126,8 @@ class Comparison:
         options = self.now.options
         if name not in options.given and not options.is_external(name):
             return "default"
-        if self.is_in_files(name) or self._is_edited(name):  # The lines of `save` add to its flag.
+        # A file can change even a directive that has a flag, because `save` lines add to `--save`.
+        if self.is_in_files(name) or self._is_edited(name):
             return "file"
         return "variable" if options.is_external(name) else "flag"
 
@@ -124,7 +136,9 @@ class Comparison:
         return FileDifference(key, configured, in_force, self._source(name), self._is_edited(name))
 
     def users(self, live: Mapping[Key, bytes]) -> Iterator[FileDifference]:
-        """`requirepass` is compared with the default user's passwords, since only those have an effect."""
+        """Yields the users that differ. `requirepass` is compared with the default user's passwords, since
+        only those have an effect.
+        """
         options, users = self.now.options, dict(self.now.users)
         valid = credentials(live[DEFAULT_USER])
         password = password_rule(directive_value(options, "requirepass"))

@@ -34,7 +34,8 @@ class FileCheck:
         when_idle: Callable[[Callable[[], None]], None],
     ) -> None:
         self._world, self._server, self._own, self._when_idle = world, server, own, when_idle
-        # A copy has its own cache. A report must not change how the rules of precedence date an edit.
+        # Use a copy, which has its own cache of the files. Otherwise this report could affect when the node
+        # notices an edit, and so whether that edit beats a shared value.
         self._sources = copy(sources) if sources is not None and sources.can_be_read_again else None
         self._last: tuple[Configuration, Configured] | None = None
         self._waiting: list[Callable[[FileReport], None]] = []

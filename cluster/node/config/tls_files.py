@@ -14,11 +14,11 @@ from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
 
 RETRY_MS = 10_000
-"""Refused files are tried again at least this often, because time alone can make them valid."""
+"""Refused files are tried again at least this often, because a certificate may just not be valid yet."""
 
 ROLLOUT_MS = 10_000
-"""How long the other nodes get to follow if the CA and the certificate are replaced in one step. An automatic
-reload adds two intervals.
+"""If this node's CA and certificate are replaced in one step, how long the other nodes get to load theirs.
+After an automatic reload, they get two `tls-auto-reload-interval`s more.
 """
 
 

@@ -19,7 +19,9 @@ from starling.protocol.aof_manifest import AofFile
 from starling.protocol.aof_trailers import FileLink, Trailer, crc_after
 
 UNSYNCED_MS = 2000
-"""For this long, a power cut may take from a replica what it has received."""
+"""How long a replica may take to fsync what it has received. Until then, a power cut can make it need those
+writes again.
+"""
 
 
 class _Increment(NamedTuple):
@@ -29,7 +31,9 @@ class _Increment(NamedTuple):
 
 
 class AofBacklog:
-    """Positions (`_at`) count like `AofBuffer.fed_bytes`, and are negative for what an earlier run wrote."""
+    """Indexes the AOF's checkpoints. Names that end in `_at` are byte positions on the scale of
+    `AofBuffer.fed_bytes`, and are negative for what an earlier run wrote.
+    """
 
     def __init__(self, world: World, server: Server, folder: AofFolder) -> None:
         self._world = world
@@ -89,7 +93,9 @@ class AofBacklog:
     # Growing
 
     def add(self, offset: int, data_offset: int, at: int, crc: int) -> None:
-        """Adds a checkpoint. If the stream was rewound, it cuts off the earlier segments."""
+        """Adds a checkpoint. If the stream was rewound, earlier checkpoints are lowered to `offset`, so that
+        the dropped part is never served.
+        """
         for index in range(bisect_right(self._offsets, offset), len(self._offsets)):
             self._offsets[index] = offset
         self._offsets.append(offset)
@@ -172,7 +178,9 @@ class AofBacklog:
             self._forget(count)
 
     def _is_needed(self, offset: int, synced_ms: int) -> bool:
-        """Returns whether another node may lack the stream up to `offset`, or was last seen too early."""
+        """Returns whether another node may still need the stream up to `offset`: it has not reached that
+        offset, or has not answered since `synced_ms`, by when it would have fsynced it.
+        """
         core, replication = self._server.core, self._replication
         if core is None:
             count = sum(

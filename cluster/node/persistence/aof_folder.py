@@ -143,8 +143,9 @@ class AofFolder:
         self.files.sync_folder(self._options.appenddirname)
 
     def unused(self, add: Callable[[], AofFile]) -> AofFile:
-        """Calls `add` until it names a file without data. Such data is from an unfinished rewrite or has lost
-        its manifest, and must be neither replayed nor overwritten. Raises OSError.
+        """Calls `add` until it names a file that is missing or empty, and returns that. A file with data is
+        from an unfinished rewrite or has lost its manifest, and must be neither replayed nor overwritten.
+        Raises OSError.
         """
         while self.files.size_bytes(self.path((file := add()).name)):
             self._log("warning", f"Ignoring {file.name}, which is not in the AOF manifest")

@@ -16,7 +16,9 @@ ERROR_LOG_INTERVAL_MS = 30_000
 
 
 class AofInstaller:
-    """Runs one job at a time, which cannot be cancelled. While `is_busy`, the directory is the job's."""
+    """Runs one job at a time, which cannot be cancelled. While `is_busy`, nothing else may change the AOF
+    directory.
+    """
 
     def __init__(self, world: World, log: Log, folder: AofFolder) -> None:
         self._world = world

@@ -124,7 +124,9 @@ class AofRewriter:
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
 
     def _begin_increment(self) -> int:
-        """Returns the seed of the checksum. A new AOF gets its own, so that no other base file fits it."""
+        """Starts the rewrite's incremental file, and returns the initial value of its checksum. A new AOF
+        gets a new value, so that its checksums do not match with any other base file.
+        """
         aof = self._aof
         if aof.state != ON:
             aof.annotations.crc = crc32(self._server.replication.history().encode(), aof.annotations.crc)
@@ -205,7 +207,9 @@ class AofRewriter:
         self._folder.manifest.history = []
 
     def _cancel(self) -> None:
-        """Forgets the rewrite. If it is being installed, that goes on, so the AOF must not stay open."""
+        """Cancels the rewrite. An installation that has begun cannot be stopped and replaces the files, so
+        the caller must not keep the AOF open.
+        """
         rewrite, self._rewrite = self._rewrite, None
         if rewrite is not None and rewrite.child is not None:
             self._log("notice", f"Killing AOF child: {rewrite.child.pid}")
@@ -324,7 +328,8 @@ class AofRewriter:
         if rewrite.dir != self._options.dir:
             self._forget_old_files()
             return
-        with contextlib.suppress(*RESOURCE_ERRORS):  # Old sizes only bring the next rewrite forward.
+        # If this fails, the outdated sizes only make the next automatic rewrite start earlier.
+        with contextlib.suppress(*RESOURCE_ERRORS):
             self.base_bytes = self._folder.size_bytes(rewrite.manifest.files[0])
             self._aof.recompute_size()
         finished = partial(self._log, "notice", "Background AOF rewrite finished successfully")
@@ -361,7 +366,8 @@ class AofRewriter:
 
     def tick(self) -> None:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
-        self._note_changes()  # A child that saves cannot note them for later saves.
+        # This must run in the parent, because what a saving child notes is lost when it exits.
+        self._note_changes()
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:

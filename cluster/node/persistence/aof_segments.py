@@ -23,7 +23,7 @@ def read_trailer(files: Files, path: str, end: int) -> Trailer | None:
 
 @dataclass(slots=True)
 class Segment:
-    """Each pair has the values at the two checkpoints."""
+    """The part of an AOF file between two checkpoints. Each tuple has the values at its start and its end."""
 
     files: Files
     path: str

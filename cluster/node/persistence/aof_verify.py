@@ -43,7 +43,9 @@ def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer
 
 
 class TornBatch(NamedTuple):
-    """A value may look like a trailer, so this holds only if a record begins at `trailer_start`."""
+    """An incomplete batch at the end of the AOF. A stored value can look like a trailer, so the caller must
+    check that a record really begins at `trailer_start`.
+    """
 
     trailer_start: int
     start: int

@@ -105,7 +105,8 @@ class DataSet:
         return server.options.replicaof is not None
 
     def _load_rdb(self) -> Work:
-        # If the file becomes the base of an AOF, that must record the deletion of its expired keys.
+        # If the file becomes the base of an AOF, load its expired keys too, so that the AOF records their
+        # deletion.
         keeps_expired = self._starts_as_replica() or self.server.options.appendonly
         try:
             yield from self.rdb.load(alive_at_ms=0 if keeps_expired else self.world.unix_ms())
@@ -121,7 +122,8 @@ class DataSet:
         self.log("warning", f"Loading {options.dbfilename}, because the AOF is missing or older.")
         yield from self._load_rdb()
         manifest = folder.next_manifest()
-        # The snapshot must not seem to describe the new AOF.
+        # Skip the sequence number that the snapshot has recorded, or a restart could mistake the new AOF for
+        # the one that the snapshot describes.
         manifest.base_sequence = max(manifest.base_sequence, files.record.sequence)
         manifest.retire_increments(keep_last=False)
         history = [*manifest.history, *([replace(manifest.base, kind=HISTORY)] if manifest.base else [])]
@@ -216,7 +218,9 @@ class DataSet:
             self._keep_snapshot()
 
     def _has_reached(self, position: Position) -> bool:
-        """Without a backlog, writes leave the offset at 0."""
+        """Whether the loaded AOF includes everything up to `position`. An offset of 0 proves nothing, because
+        writes do not advance the offset on a node without a backlog.
+        """
         return position.offset > 0 and relation(self._aof_loader.position, position) is Relation.INCLUDES
 
     def resume_history(self) -> None:
@@ -234,7 +238,10 @@ class DataSet:
             self.aof.backlog.clear()
 
     def _resume_from_aof(self, last: Trailer, named: Trailer, offset: int) -> bool:
-        """`offset` is that of the AOF's position, which on a replica leaves out the PINGs at the end."""
+        """Restores the replication state from the AOF's `last` trailer and its last checkpoint, `named`.
+        Returns whether a partial resync is possible. `offset` is the loaded position, which on a replica
+        leaves out any PINGs at the end.
+        """
         server, checkpoint = self.server, named.checkpoint
         if checkpoint is None or not checkpoint.history.id or not last.data_offset <= offset <= last.offset:
             return False
@@ -247,7 +254,8 @@ class DataSet:
         )
 
     def _resume(self, loaded: Offer, database: int) -> bool:
-        # The stream may continue without a SELECT, so its writes would go to another database.
+        # This node lacks the selected database. A partial resync repeats no SELECT, so the stream's writes
+        # would go to a wrong one.
         if database >= len(self.server.databases):
             return False
         self._replication.resume(loaded, database, self.world.now_ms(), as_replica=self._starts_as_replica())

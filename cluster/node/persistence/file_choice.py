@@ -27,9 +27,15 @@ from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField
 
 AOF_FIELD: Final = b"starling-aof"
-"""`<state> <base sequence> <total bytes>`, and `<bytes>:<CRC>` for the start of the AOF's first two files.
+"""The RDB auxiliary field that describes the AOF at the time of the snapshot.
 
-The AOF was `on`, had been turned `off`, was left `unloaded` at startup, or was also `outdated` by writes.
+Its value is `<state> <base sequence> <total bytes>`, followed by `<bytes>:<CRC>` for the start of each of the
+AOF's first two files. The states are:
+
+- `on`: the AOF was being written.
+- `off`: it had been turned off.
+- `unloaded`: the node did not load it at startup.
+- `outdated`: the node did not load it, and has changed its data since.
 """
 _VALUE: Final = re.compile(rb"(on|off|unloaded|outdated) (N) (N)((?: N:N)+)".replace(b"N", rb"\d{1,18}"))
 _FIELD_OF_1_1: Final = b"starling-supersedes-aof"
@@ -37,14 +43,18 @@ _HEAD_BYTES: Final = 1 << 14
 
 
 class Choice(NamedTuple):
-    """`has_all` says that the other file is missing, or has nothing that the chosen one lacks."""
+    """Which file to load. `has_all` says that the other one is missing, or has nothing that this one
+    lacks.
+    """
 
     loads_aof: bool
     has_all: bool
 
 
 class AofRecord(NamedTuple):
-    """What a snapshot says of the AOF. `is_same` is False once that has been rewritten or replaced."""
+    """What a snapshot has recorded about the AOF. `is_same` is False if the AOF has been rewritten or
+    replaced since.
+    """
 
     state: bytes = b""
     sequence: int = 0
@@ -85,7 +95,9 @@ def _read_head(files: Files, name: str) -> bytes:
 
 
 class RdbHead:
-    """What the first bytes of an RDB file show. Other files have no `aux`, and a `saved_s` of 0."""
+    """The auxiliary fields at the start of an RDB file. For any other file, `aux` is empty and `saved_s` is
+    0.
+    """
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -120,7 +132,8 @@ class DataFiles:
         if self.record.is_same and self.record.state in (b"off", b"outdated"):
             if not self._growth_bytes():
                 return Choice(loads_aof=False, has_all=self._was_in_use())
-            # An operator who frees space empties whole files. Any other change may be meant to undo a write.
+            # If a whole file was emptied, the operator was freeing space, so the snapshot is still newer. Any
+            # other change to the AOF may be meant to undo a write.
             if self._growth_bytes() < 0 and not all(map(self._files.size_bytes, self._paths)):
                 return Choice(loads_aof=False, has_all=False)
         return self._with_appendonly() if options.appendonly else self._without_appendonly()
@@ -139,7 +152,8 @@ class DataFiles:
         if not self._is_own_aof() or any(self._files.size_bytes(path) is None for path in self._paths):
             return Choice(loads_aof=False, has_all=False)
         if not self.has_snapshot:
-            # A cache without persistence leaves no trace of its writes since it turned the AOF off.
+            # Without save points, the node may have run as a cache for any time since it turned the AOF off,
+            # and no file would show that.
             is_newer = bool(self._options.save)
         elif self.record.is_same and self._growth_bytes() <= 0:
             return Choice(loads_aof=False, has_all=self._was_in_use() and not self._growth_bytes())
@@ -152,7 +166,9 @@ class DataFiles:
         return self.record.is_same and self.record.state in (b"on", b"off")
 
     def _is_own_aof(self) -> bool:
-        """Another server with its own `dbfilename` may write the AOF in this directory."""
+        """Whether the AOF belongs to this node, and not to a server with another `dbfilename` that shares the
+        directory.
+        """
         name = self._base.aux.get(NAME_FIELD, DEFAULT_NAME.encode()).decode(errors="surrogateescape")
         return self.record.state in (b"on", b"off") or name == self._options.dbfilename
 
@@ -182,17 +198,23 @@ class DataFiles:
         """Whether the RDB file got into the directory after the last change to the AOF."""
         times_ns = [self._files.changed_ns(path) for path in self._paths]
         if self.record.is_same and times_ns[0] // 10**9 > self.snapshot.saved_s:
-            return False  # The base file existed before, so the whole directory has been copied.
+            # The base file is older than the snapshot but has a later file time, so the whole directory has
+            # been copied.
+            return False
         return self._files.changed_ns(self._options.dbfilename) > max(times_ns)
 
     def _may_be_backup(self) -> bool:
-        """Whether a snapshot of another AOF was touched after this one began, as by a restore and a chown."""
+        """Whether the snapshot may be a restored backup: it does not describe this AOF, and its file time is
+        later than the creation of the AOF's base file.
+        """
         changed_s = self._files.changed_ns(self._options.dbfilename) // 10**9
         return not self.record.is_same and 0 < self._base.saved_s < changed_s
 
     def _read_record(self) -> AofRecord:
-        """Sequence numbers repeat on other nodes and in a new directory, so the files are compared too. One
-        that an operator has deleted or emptied to free space still counts as the same.
+        """Reads what the snapshot has recorded about the AOF, and checks whether that is the present AOF.
+
+        Sequence numbers repeat on other nodes and in a new directory, so the first bytes of the files are
+        compared too. A file that an operator has deleted or emptied to free space still counts as the same.
         """
         aux, heads = self.snapshot.aux, self._heads
         if match := _VALUE.fullmatch(aux.get(AOF_FIELD, b"")):

@@ -41,7 +41,9 @@ _RETRY_MS = 5000
 """The delay before a save point retries a failed background save, as in Redis."""
 _RETRY_MIN_MS = 500
 _RETRY_FACTOR = 20
-"""An earlier retry waits this many times as long as the failed attempt took, including its fork."""
+"""A sick primary retries sooner than _RETRY_MS, but waits at least this many times as long as the failed
+attempt took, including its fork.
+"""
 
 
 def _ignore(_failure: str) -> None:
@@ -57,7 +59,9 @@ class RdbHost(Protocol):
 
 
 class Rewriter(Protocol):
-    """What a save asks the AofRewriter, which is built later because it takes its snapshots here."""
+    """The part of AofRewriter that a save needs. The rewriter depends on RdbPersistence for its snapshots,
+    and so is built later.
+    """
 
     @property
     def is_running(self) -> bool: ...
@@ -290,8 +294,8 @@ class RdbPersistence:
         return None
 
     def is_needed_when_empty(self) -> bool:
-        """Whether only a new snapshot keeps a restart from loading the old one, or an AOF that is off. A
-        replica has an RDB file from its full sync even without save points.
+        """Whether an empty dataset must be saved, because a restart would otherwise load the old snapshot, or
+        an AOF that is turned off. Even without save points, a replica has an RDB file from its full sync.
         """
         options = self._options
         has_file = self._world.files.size_bytes(options.dbfilename) is not None
@@ -470,7 +474,9 @@ class RdbPersistence:
         return self.last_ok or self._world.now_ms() - self._failed_ms >= self._retry_ms()
 
     def _retry_ms(self) -> int:
-        """A hand-over can move a shard to the node that retries last, so a sick primary retries sooner."""
+        """Returns the delay before a failed save is retried. A sick primary retries sooner than its replicas,
+        because its shard refuses writes until it succeeds or hands over.
+        """
         server, options = self._server, self._options
         if not (options.cluster_sick_failover and server.save_failed and server.replication.primary is None):
             return _RETRY_MS

@@ -46,7 +46,8 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     if host.server.import_stage.name and not replica.node_id:
         # The source of the import must keep its data until the import has ended.
         return b"NOMASTERLINK Can't SYNC until `starling import` has finished"
-    # A node whose users may be outdated admits the request only for the comparison.
+    # If this node may have missed changes of the shared users, it accepts PSYNC only to learn the replica's
+    # position, and must send no data.
     is_report_only = core.replication.is_comparing_data and not core.shared.is_current
     loaded = core.loaded_data
     # A replica that has the id which we took at the restart got its data from us.
@@ -100,8 +101,9 @@ def describe_data(server: Server) -> DataReport:
         # A diverged replica keeps applying the stream, so it may have more data than a restarted primary.
         position = Position(position.id, replication.written_offset, position.ancestors)
     is_durable = server.options.appendonly and server.options.appendfsync == "always"
-    # A former primary is the source of its own data. A replica that has restarted without a known source has
-    # its primary's config epoch from nodes.conf, and so passes as no rival.
+    # Without a recorded source, use this node's own id and config epoch. That is right for a former primary.
+    # A restarted replica has its primary's epoch from nodes.conf, so its data is not taken for that of an
+    # overtaken winner.
     source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
     rival_epoch = 0 if source_id == core.me.primary_id else epoch
     if not state.is_flawed and (core.replication.is_outdated() or core.replication.has_missed_writes):

@@ -11,7 +11,9 @@ PAUSE_POLL_MS = 10
 
 
 def holds_stream(host: ReplicaHost) -> bool:
-    """Returns whether the stream must wait. A pause yields where it would cost the shard writes or uptime."""
+    """Returns whether the stream must wait. The pause is ignored where it would lose writes or make the shard
+    unavailable.
+    """
     server, replication = host.server, host.replication
     if not (server.is_paused_for("client") and replication.link_up):
         return False

@@ -128,7 +128,7 @@ class SyncSender:
         if 0 < options.repl_diskless_sync_max_replicas <= len(waiting):
             return 0
         if any(each.data is not None and each.data.state.is_flawed for each in waiting):
-            return 0  # What has damaged that copy may hit ours next.
+            return 0  # Sync it at once: whatever has damaged its data may damage ours next.
         is_diskless = options.repl_diskless_sync and all(each.supports_eof for each in waiting)
         if is_diskless and options.repl_diskless_sync_delay:
             return options.repl_diskless_sync_delay * 1000
@@ -157,7 +157,9 @@ class SyncSender:
         self.begin_soon()
 
     def rdb_channel_closed(self, channel: ReplicaChannel) -> None:
-        """Disconnects a replica that cannot have its whole snapshot. In doubt, the replica decides."""
+        """Disconnects the replica if its snapshot was not completely sent. Otherwise only the replica knows
+        whether all of it has arrived.
+        """
         channel.is_being_sent = False
         if self.is_preparing(channel) or not self.has_finished_sending(channel):
             channel.connection.abort()
@@ -189,7 +191,7 @@ class SyncSender:
         ]
 
     def _group(self, replica: Replica) -> tuple[object, ...]:
-        """Replicas with equal results can share a snapshot."""
+        """Returns a key that is equal for replicas that can share a snapshot."""
         return replica.rdb_parts, replica.snapshot_version, is_server(replica), replica.name in self._slow
 
     def _begin_for_waiting(self) -> None:
@@ -201,7 +203,8 @@ class SyncSender:
         due_ms = min(each.progress_ms for each in waiting) + self._delay_ms(
             [each.replica for each in waiting]
         )
-        # A sick node's other child may never end. Polling gets ahead of the next save, which the cron starts.
+        # Wait until there is memory for another child, unless this node is sick and its running child may
+        # never end. Polling lets the sync fork before the cron starts the next save.
         if not (self._host.server.health.is_sick or self._host.persistence.rdb.has_memory_for_child()):
             due_ms = max(due_ms, world.now_ms() + POLL_MS)
         if world.now_ms() < due_ms:

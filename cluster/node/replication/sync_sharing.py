@@ -8,14 +8,18 @@ from starling.cluster.replication.primary import WAIT_BGSAVE, Replica
 from starling.cluster.server.server import Server
 
 KEYS_PER_MS, BYTES_PER_MS = 400, 400_000
-"""The speed of a fast full sync, including the load. The two times add up."""
+"""The rates from which the duration of a full sync is estimated, including the load. The time for the keys
+and the time for the bytes are added.
+"""
 WAIT_MS_MAX = 5000
 """Redis's default for repl-diskless-sync-delay."""
 PATIENCE_MS = 2000
 
 
 def is_server(replica: Replica) -> bool:
-    """False for a tool that fetches a snapshot. It may have paused writes, and does not retry."""
+    """Returns False for a tool that only fetches a snapshot. Such a tool must not be delayed or disconnected,
+    because it may have paused writes and does not retry.
+    """
     return bool(replica.port) and not replica.rdb_only
 
 

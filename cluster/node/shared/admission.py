@@ -1,8 +1,9 @@
 """Restricts clients while the node may have missed a shared change, such as the deletion of their user.
 
-That normally lasts a few round trips, so requests just wait. Without a majority it does not end, and
-administrators are let in under the users that the node has, so that they can repair the cluster. So are
-probes, and everyone during the load. Such a login reaches no data until the node has caught up.
+Catching up normally takes a few round trips, so requests just wait. Without a majority it never ends. The
+node then lets administrators log in as the users that it last knew, so that they can repair the cluster.
+Health probes may log in too, and so may everyone while the node loads its data. None of these logins can
+reach data until the node has caught up.
 """
 
 from __future__ import annotations
@@ -34,14 +35,16 @@ _HARMLESS: Final = frozenset(
 """These commands never wait, except for their admin subcommands."""
 _FOR_REPAIRS: Final = ("cluster|", "shutdown", "script|kill", "function|kill")
 _FOR_KNOWN_ADMINS: Final = ("config|", "acl|", "client|", "save", "bgsave", "bgrewriteaof")
-"""These also need a stored copy of the users. No command that reveals data is in either list."""
+"""These commands run only if the node has a stored copy of the shared users. Neither this list nor
+_FOR_REPAIRS has a command that reveals data.
+"""
 _FOR_PROBES: Final = (
     *("ping", "info", "role", "quit", "reset", "hello", "select", "command"),
     *("client|setname", "client|setinfo", "client|id", "client|info", "client|getname"),
     *("client|capa", "client|maint_notifications", "client|no-touch"),
     *("cluster|info", "cluster|myid", "cluster|nodes", "cluster|slots", "cluster|shards"),
 )
-"""All that a user who is no administrator can run with a password that may have been retired."""
+"""The only commands that a non-administrator can run while its password may have been retired."""
 _ADMIN_COMMANDS: Final = ("cluster|failover", "cluster|autopilot")
 
 
@@ -181,7 +184,8 @@ class ClientAdmission:
         if session.origin.is_standalone:
             return False
         if spec.name == "psync":
-            # It reveals no data then. The comparison must end before this node can become the coordinator.
+            # PSYNC reveals no data while this restarted primary compares its data with its replicas'. That
+            # comparison must end before this node can become the coordinator.
             return self._core.replication.is_comparing_data
         if session.origin.is_sentinel or spec.name.startswith(_FOR_REPAIRS):
             return True

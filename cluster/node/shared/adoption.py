@@ -1,12 +1,16 @@
 """Makes an edited config value the shared one once all live members have it, as after a rolling restart.
 
-Each member lists its edits in an internal entry of its own, so no bus message has to carry them.
+This is called *adopting* the edit. Each member lists its edits, as tokens, in an internal entry of the shared
+state, so no bus message has to carry them. Further rules:
 
-Sharing an edit outdates no later edit of the members. An unloaded password in the `default` line counts as
-later only if that line gave the shared one. A node that could not date a value lists it once another
-member does. A member whose line overrides its edited `requirepass` lists that with a `~`, so that members
-without such a line can share it. While a member is down, an edit is not shared if the files have a later one,
-which that member may return with.
+- Adopting an edit does not outdate the edits that members have made after it. A password in the `user
+  default` line that is not loaded yet counts as such a later edit only if the adopted password came from that
+  line.
+- A node that cannot tell whether its value is an edit lists it once another member lists the same value.
+- If a member's `user default` line overrides its edited `requirepass`, it lists that edit with a `~`. Members
+  without such a line can then still adopt it.
+- While a member is down, an edit is not adopted if the files already have a later one. That member may return
+  with the later edit, and would take it for the older of the two.
 """
 
 from __future__ import annotations
@@ -43,11 +47,12 @@ def own_edits(own: OwnState, content: Content, members: MemberIds) -> dict[Key, 
 def choose(
     own: OwnState, content: Content, members: MemberIds, edits: Mapping[Key, bytes | None]
 ) -> tuple[list[Key], list[bytes]]:
-    """Returns the edits to share now, in order, and the tokens that list the rest."""
+    """Returns the edits to share now, in order, and the tokens with which this node lists its other edits."""
     lists, adopted, tokens = [listed_edits(content, each) for each in members.live], [], []
     default = decision.resolve_default(own, content, only_certain=False)
     if default.has_new_requirepass and REQUIREPASS not in edits:
-        # This node's line overrides it, which must not stop members without that line from sharing it.
+        # This node's `user default` line overrides its new requirepass. That must not stop members without
+        # such a line from sharing the requirepass.
         version = version_of(content, REQUIREPASS)
         tokens.append(b"~" + edit_token(REQUIREPASS, own.values[REQUIREPASS], version))
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.

@@ -1,10 +1,11 @@
-"""Decides whether a new part of a node's configuration was written after the shared value that it rivals.
+"""Decides whether a changed part of a node's configuration was written after the shared value.
 
-The node reads its files whenever the shared state changes. Whatever is new at the next read was therefore
-written after that change, which needs no clock. Where the node could not watch, as with flags, a value counts
-as later unless the cluster has replaced it.
+own_state.py defines parts and dates. The node reads its files whenever the shared state changes. Whatever is
+new at the next read was therefore written after that change, so no clock is needed. The node cannot watch
+everything, such as the flags of its next start. Such a value counts as later than the shared one, unless the
+cluster remembers having replaced it (history.py).
 
-A modification time would not do: it covers a whole file, and clocks differ.
+A modification time would not do: it covers a whole file, and the nodes' clocks differ.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ class ChangedPart(NamedTuple):
     is_seen: bool
     """Whether it is known to have appeared after the shared value."""
     overwritten_version: int | None
-    """The date that the same items had when a save overwrote them."""
+    """If CONFIG REWRITE or ACL SAVE has overwritten these same items before, the date that they had then."""
     line: Sequence[str]
-    """For requirepass, the passwords of the `user default` line that it follows."""
+    """For requirepass, the passwords of the `user default` line that the node had loaded before this edit."""
 
 
 def date(content: Content, found: ChangedPart) -> Dated:
@@ -52,7 +53,11 @@ def date(content: Content, found: ChangedPart) -> Dated:
 
 
 def _date_restored(found: ChangedPart, version: int, shared: Sequence[str]) -> Dated:
-    """Config management may have undone a save. Not even ACL LOAD lets that restore a login."""
+    """Dates a part that has gone back to what CONFIG REWRITE or ACL SAVE overwrote.
+
+    A config management tool may just have restored its old file, so the part counts as outdated. ACL LOAD may
+    still apply it to a user, unless that would enable the user or add a password.
+    """
     adds_login = found.part != Part.VALUE and found.items != OFF and not set(found.items) <= set(shared)
     if found.is_seen and found.key[0] == Kind.USER and not adds_login:
         return Dated(found.items, version, needs_acl_load=True)
@@ -76,7 +81,8 @@ def _compare_with_last(found: ChangedPart, version: int, valid: Sequence[str]) -
         return set(), found.is_seen
     if last.version != version or not last.is_certain:
         return set(last.fingerprints), found.is_seen
-    # The latest change was an edit too. A user may return to what that edit replaced, but to nothing older.
+    # The latest change was an edit on this node too, so the operator may be rolling it back. An ACL user may
+    # go back only to what that edit replaced, since anything older may be a retired password.
     may_return = rival(found.key)[0] != Kind.USER or set(found.items) <= {*last.replaces, *valid}
     return set(last.retired), found.is_seen or may_return
 
@@ -98,15 +104,17 @@ def can_date_when_blank(own: OwnState, key: Key, part: Part) -> bool:
 def after_upgrade(
     content: Content, key: Key, dates: PartDates, known: tuple[int, bool] | None, *, is_file_old: bool
 ) -> PartDates:
-    """Corrects the dates at the first start after release 1.0, which may have `known` the value's date."""
+    """Corrects the dates at the first start after an upgrade from release 1.0. `known` is the version and
+    certainty that release 1.0 recorded for the whole value, if any.
+    """
     if known is not None:
         version, is_certain = known[0] or OUTDATED, known[1]
     elif rival(key)[0] == Kind.USER:
         # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
         version, is_certain = OUTDATED, True
     elif is_file_old and not is_listed(content, version_of(content, key)):
-        # Any save makes the shared file newer, as when the first upgraded node lists its edit. So another
-        # member may still find that this value is an edit.
+        # The config file is older than nodes.conf.shared, but any save renews that file, as when the first
+        # upgraded node lists its edit. So another member may still find that this value is an edit.
         version, is_certain = OUTDATED, False
     else:
         return dates

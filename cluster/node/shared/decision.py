@@ -1,7 +1,8 @@
 """Decides between a shared value and the node's own, which comes from its files, flags or environment.
 
-The later one wins, part by part. A part whose date is not certain does not apply on its own node, but can
-become the shared value.
+The later one wins, separately for each part (own_state.py). If a part seems later but its date is not
+certain, the node does not use it. It can still become the shared value once all members have it
+(adoption.py).
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from starling.cluster.server.shared.entries import (
 
 
 class DefaultUser(NamedTuple):
-    """What the `user default` line and requirepass make of the shared default user."""
+    """How this node's `user default` line and requirepass change the shared default user."""
 
     rules: bytes | None
-    """The shared user with the later parts of the line."""
+    """The shared user's rules, with those parts of the line that were written later."""
     has_new_line_password: bool
     has_new_requirepass: bool
 
@@ -60,7 +61,7 @@ def _later(own: OwnState, content: Content, key: Key, *, only_certain: bool) -> 
 
 
 def _merged(own: OwnState, content: Content, key: Key, *, only_certain: bool) -> bytes | None:
-    """Returns the shared value, with the later parts of the own one."""
+    """Returns the shared value, in which the node's own parts replace those that they are later than."""
     entry, value = shared_entry(content, key), own.values.get(key)
     if entry is None:
         return value
@@ -78,11 +79,14 @@ def _merged_user(key: Key, shared: bytes | None, value: bytes, later: PartDates)
     for part in stated.keys() & later.keys():
         edit = later[part]
         if shared and edit.fingerprints == [fingerprint(part, one) for one in merged[part]]:
-            continue  # The line agrees, whatever acl-pubsub-default has made of it.
+            # The line equals the shared part, and can seem to differ only through acl-pubsub-default.
+            continue
         if (key, part) == (DEFAULT_USER, Part.PASSWORDS) and fingerprints(key, value)[
             part
         ] != edit.fingerprints:
-            continue  # An external password stands in for `nopass`, and is not part of that edit.
+            # This password comes from requirepass-file or the environment, and only replaces the line's
+            # `nopass`. It is not part of the line's edit.
+            continue
         merged[part] = [each for each in stated[part] if fingerprint(part, each) not in edit.retired]
     return user_of(merged)
 
@@ -135,7 +139,8 @@ def _candidates(own: OwnState, content: Content, key: Key, unsure: list[Part]) -
 def loaded_users(own: OwnState, content: Content, before: Mapping[Key, bytes]) -> dict[Key, bytes | None]:
     """Returns what ACL LOAD changes for the whole cluster, if this node had the users `before`.
 
-    The other members do not load their files, so a node that began blank cannot wait for them to agree.
+    Parts with an uncertain date count too. They normally wait until all members have them, but the other
+    members do not reload their files for this command.
     """
     found = {}
     for key in {**before, **own.values, **own.loaded}:
@@ -148,7 +153,9 @@ def loaded_users(own: OwnState, content: Content, before: Mapping[Key, bytes]) -
 
 
 def conflicts(own: OwnState, content: Content) -> Iterator[tuple[Key, bool]]:
-    """Yields each stated own value that differs from the shared one, and whether any of it wins."""
+    """Yields the key of each configured value that differs from the shared one, and whether the node uses any
+    part of its own value.
+    """
     for key in own.loaded:
         entry = shared_entry(content, rival(key))
         if entry is None or entry.value == own.values.get(key):

@@ -1,9 +1,11 @@
-"""Orders the two sources of the default user's passwords: `requirepass` and the `user default` line.
+"""Decides which source of the default user's passwords is later: `requirepass` or the `user default` line.
 
-Each has its own date, because ACL LOAD reads only the line, and a line can be withdrawn before it is loaded.
+Each source has its own date, because ACL LOAD reads only the line, and an edit of the line can be reverted
+before it is loaded.
 
-The first shared change of the user outdates the source that the other overrides. Sharing the passwords of the
-line does not make them newer: an edit of `requirepass` stays if it was written after the node loaded them.
+When the default user is first shared, the source that the other one overrides becomes outdated. Sharing the
+line's passwords does not make them newer: an edit of `requirepass` still wins if it was written after the
+node loaded that line.
 """
 
 from __future__ import annotations
@@ -17,7 +19,9 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
 
 
 def sources(key: Key) -> tuple[Key, ...]:
-    """Returns the own values that rival a shared entry, in the order in which they must be outdated."""
+    """Returns the keys of the node's own values that compete with a shared entry, in the order in which they
+    must be outdated.
+    """
     return (key, REQUIREPASS) if key == DEFAULT_USER else (key,)
 
 
@@ -28,7 +32,8 @@ def has_passwords(dates: Mapping[Part, Dated]) -> bool:
 def loaded_parts(own: OwnState, current: Fingerprints) -> Mapping[Part, Dated]:
     """Returns the default user as the node has loaded it from both sources."""
     line = own.loaded.get(DEFAULT_USER, {})
-    # Whether requirepass stands in for `nopass` depends on where it comes from.
+    # requirepass replaces a line's `nopass` only if it comes from a password file or the environment. The
+    # current user shows whether it has.
     if has_passwords(line) or current.get(Part.PASSWORDS) == NOPASS:
         return line
     return {**line, **own.loaded.get(REQUIREPASS, {})}
@@ -54,7 +59,9 @@ def requirepass_after(own: OwnState, line: Fingerprints) -> list[Dated]:
 
 
 def _comes_from_line(own: OwnState, user: Fingerprints) -> bool:
-    """Whether the files have a line with passwords, and the user has those of a version of that line."""
+    """Whether the files have a `user default` line with passwords, and `user` has the passwords of that line
+    as it was last read, loaded or saved.
+    """
     written, passwords = own.written.get(DEFAULT_USER, {}), user.get(Part.PASSWORDS, NOPASS)
     if own.lacks_default_line or not has_passwords(written) or passwords == NOPASS:
         return False
@@ -64,8 +71,8 @@ def _comes_from_line(own: OwnState, user: Fingerprints) -> bool:
 
 
 def shadowed(own: OwnState, key: Key, current: Fingerprints, new: Fingerprints) -> list[Dated]:
-    """Returns the passwords in one source of the unshared default user that the other one overrides:
-    in the node's `current` user, or in the `new` shared one.
+    """Returns the passwords in the source `key` that the other source overrides, either in the node's
+    `current` default user or in the `new` shared one. There are none once that user is shared.
     """
     if rival(key) != DEFAULT_USER or version_of(own.base, key):
         return []

@@ -16,7 +16,9 @@ from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptio
 
 APPENDONLY: Final[Key] = Kind.DIRECTIVE, b"appendonly"
 _APPLIED_LATER: Final = (b"requirepass", b"acl-pubsub-default", b"maxclients")
-"""The node's own users are loaded with its own values of the first two. The system may refuse the last."""
+"""The directives that are not preset at startup. The node must load its own users with its own requirepass
+and acl-pubsub-default, and the system may refuse the descriptors for maxclients.
+"""
 
 
 def preset_directives(

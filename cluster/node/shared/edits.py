@@ -1,8 +1,10 @@
 """Reads a node's configuration files, and records the dates that dating.py and outdating.py give them.
 
-A node reads its files before it applies a shared change, around `CONFIG REWRITE` and `ACL SAVE`, and when it
-shuts down. It waits up to 250 ms for that, or 2 s after a save. If it cannot read a save back, it dates the
-local changes that it wrote. What it finds is only dated, and applies at the next start or `ACL LOAD`.
+A node reads its files before it applies a shared change, before and after `CONFIG REWRITE` and `ACL SAVE`,
+and when it shuts down. It waits up to 250 ms for the disk, or 2 s after such a save. If it cannot read the
+saved files back, it assumes that they have the local changes that it wrote.
+
+Reading the files only records when an edit was made. The edit applies at the next start or `ACL LOAD`.
 """
 
 from __future__ import annotations
@@ -44,7 +46,9 @@ _OVERWRITTEN_PARTS_MAX: Final = 10_000
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
 _READ_BACK_WAIT_MS: Final = 1000
-"""A save has just blocked on the same disk, and reading it back shows which lines it has overwritten."""
+"""The wait after a save is longer, because the save has just blocked on the same disk anyway, and only
+reading it back shows which lines it has overwritten.
+"""
 
 
 def _name(key: Key, part: Part) -> str:
@@ -82,7 +86,9 @@ class EditTracker:
         return OwnState(self._values, file.loaded, file.written, self._content, self._saved_users, lacks_line)
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
-        """Dates a part that follows `last`. It `is_seen` if it is known to be later than the shared value."""
+        """Dates the `items` of a part whose previous state was `last`. `is_seen` says that the node knows
+        them to have appeared after the shared value.
+        """
         if last is not None and last.fingerprints == items:
             return last
         overwritten = self._file.overwritten.pop(_name(key, part), {}).get(" ".join(items))
@@ -100,7 +106,9 @@ class EditTracker:
         self._file.loaded[key], self._file.written[key] = dates, dict(dates)
 
     def _note_line(self, old: Mapping[Part, Dated], new: Fingerprints) -> None:
-        """A line that goes back to the passwords which requirepass has replaced is the later one again."""
+        """Handles a `user default` line that goes back to passwords which an edit of requirepass had
+        replaced. The line is then later than that edit.
+        """
         if old.get(Part.PASSWORDS, Dated([])).fingerprints != new.get(Part.PASSWORDS):
             earlier = default_user.requirepass_after(self.state, new)
             for dates in (self._file.loaded.get(REQUIREPASS, {}), self._file.written.get(REQUIREPASS, {})):
@@ -109,7 +117,9 @@ class EditTracker:
     # At the start
 
     def start(self, kind: Kind, stated: Mapping[Key, Fingerprints]) -> list[Key]:
-        """Dates the directives or the users that the node starts with. Returns those that were taken out."""
+        """Dates the directives or the users that the node starts with. Returns those that have been removed
+        from its configuration since the last run.
+        """
         missing = [key for key in self._keys(kind) if key not in stated and self._start_without(key)]
         file, are_files_old = self._file, self._are_files_old()
         for key, found in stated.items():
@@ -155,7 +165,7 @@ class EditTracker:
                 return known
         is_seen = self._file.was_readable and self._is_in_files(key) and rival(key)[0] != Kind.USER
         is_seen &= version_of(self._content, key) <= self._file.version
-        # Even if an old template has brought it back, `off` restores no login.
+        # A user's `off` always counts as an edit. Even if it comes from an old template, it lets nobody in.
         return self._date(key, part, items, written, is_seen=is_seen or items == OFF)
 
     def _are_files_old(self) -> bool:
@@ -203,7 +213,7 @@ class EditTracker:
         return is_readable
 
     def check_files(self, interval_ms: int) -> None:
-        """Reads the files for a request that may come very often."""
+        """Reads the files at most once per `interval_ms`, for requests that may come very often."""
         if self._checked_ms is None or self._world.now_ms() >= self._checked_ms + interval_ms:
             self.read_files()
             self._checked_ms = self._world.now_ms()
@@ -246,13 +256,15 @@ class EditTracker:
     def follow(
         self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None], *, keeps_parts: bool
     ) -> None:
-        """Outdates what a new version replaces. `in_force` returns the node's values before that version."""
+        """Outdates the parts of the configuration that a new version of the shared state replaces. `in_force`
+        returns the node's values before that version.
+        """
         file, before = self._file, self._content
         if content is before:
             return
         if keys := outdating.changed_keys(before, content):
             self.read_files()
-        # The decision on requirepass depends on the new dates of the `user default` line before it.
+        # The `user default` line comes first, because the decision on requirepass depends on its new dates.
         for key in (key for key in keys if key in file.loaded or key in file.written):
             value = in_force(rival(key))
             kept = outdating.survivors(self.state, content, key, value, node_id, keeps_parts=keeps_parts)
@@ -274,7 +286,8 @@ class EditTracker:
         overwritten, self._file.overwritten = self._file.overwritten, {}
         is_readable, self._file.overwritten = self.read_files(_READ_BACK_WAIT_MS), overwritten
         if not is_readable:
-            # The line of the default user has the password too, and requirepass is not always written.
+            # requirepass is left out, because a save does not always write it, and the default user's line
+            # has the same password.
             values = [each for each in changed.items() if each[0] != REQUIREPASS]
             return [key for key, value in values if self._load_saved(key, value, self._as_saved(key, value))]
         for key in list(written):
@@ -287,7 +300,9 @@ class EditTracker:
         return [key for key, value in changed.items() if self._load_saved(key, value, self._stated.get(key))]
 
     def _note_overwritten(self, key: Key, old: PartDates) -> None:
-        """What a save wrote is no edit. Neither is the return of the `old` parts, so they are remembered."""
+        """Marks the parts that a save has changed as outdated, because the operator did not edit them. Also
+        remembers the `old` parts, so that restoring the old file does not count as an edit either.
+        """
         dates, overwritten = self._file.written[key], self._file.overwritten
         dates |= {part: Dated(each.fingerprints) for part, each in dates.items() if each != old.get(part)}
         if not dates:

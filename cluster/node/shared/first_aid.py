@@ -49,7 +49,7 @@ class FirstAid:
         self._ask_at_ms = 0
 
     def store(self) -> None:
-        """Tries to store the unstored values. Every member has them, so one is enough to do that."""
+        """Tries to store the unstored values. Every member has them, so only the coordinator submits them."""
         core, store = self._core, self._core.shared.store
         is_due = core.shared.unstored.entries and core.autopilot.is_coordinator
         if is_due and not (store.is_saving or store.save_error):
@@ -82,7 +82,7 @@ class FirstAid:
         if not draft.written or not MAY_BE_UNSTORED.issuperset(draft.written):
             return False
         if draft.written.get(APPENDONLY, b"no") != b"no":
-            return False  # A restart would ignore the new AOF.
+            return False  # A restart would forget the unstored `appendonly yes`, and ignore the new AOF.
         # On healthy disks, an answer means that the change is stored, however long an election delays it.
         has_failed = unstored.disk_failed_ms is not None and unstored.disk_failed_ms >= change.since_ms
         if has_failed and now_ms >= change.since_ms + SLOW_SAVE_MS:

@@ -1,10 +1,15 @@
 """The internal entries that list the members' edits, and the values that the cluster has replaced.
 
-A running node cannot see its next flags and variables, or the template from which a start script writes its
-files. For those, and for blank nodes, the shared state has fingerprints of each entry's last 256 replaced
-passwords and 16 other values. They include what the author of a change had in its own files. A value in that
-history is outdated, unless the node's previous value was itself the latest change. A user or password that is
-first seen at a start always gets this check, and can return only to what the node's last edit has replaced.
+A running node cannot see the flags and variables of its next start, or the template from which a start script
+writes its files. A node with an empty disk has no dates at all. For these cases, the shared state keeps a
+*history* of each entry: the fingerprints of its last 256 replaced passwords and 16 other replaced values.
+That includes the values in the files of the change's *author*, the node that submitted it.
+
+A configured value that is in the history counts as outdated. The exception is a rollback: if the entry's
+latest change was this node's own edit, the node may go back to a replaced value.
+
+Users and passwords are treated more strictly. If they first appear at a start, they are always checked
+against the history, and a rollback may restore only what the node's last edit has replaced.
 """
 
 from __future__ import annotations
@@ -23,7 +28,9 @@ ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
 NO_PASSWORDS: Final = f"{Part.PASSWORDS}-"
 """Stands for an empty set of passwords in a history."""
 _SET_PARTS: Final = "="
-"""Precedes the parts that a change has set, even to their old values. Alone, it marks a history as kept."""
+"""In a history, this prefix lists the parts that the last change has set, even if to their old values.
+Without any parts, it only shows that a history is being kept for the entry.
+"""
 _KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
 
 
@@ -41,7 +48,7 @@ def _tokens(listed: bytes) -> frozenset[bytes]:
 
 
 def edit_token(key: Key, value: bytes | None, version: int) -> bytes:
-    """Returns how a member lists that it has edited this version of an entry."""
+    """Returns the token by which a member reports that it has edited this version of an entry to `value`."""
     return f"{whole_fingerprint(key, {key: value})}@{version}".encode()
 
 
@@ -62,7 +69,9 @@ def was_adopted_from(content: Content, key: Key, old_version: int, node_id: str)
 
 
 def replaced_key(key: Key) -> Key:
-    """Returns the key of release 1.0's history: the whole fingerprint of the last author's own value."""
+    """Returns the key of the history in release 1.0's format. That has only one fingerprint: of the whole
+    value in the configuration of the last change's author.
+    """
     return Kind.INTERNAL, b"replaced %d %b" % key
 
 
@@ -108,8 +117,10 @@ def history_entry(content: Content, change: Replacement) -> dict[Key, bytes | No
 
 
 def _clears_history(change: Replacement) -> bool:
-    """A directive starts afresh once all members have an edit, so that their configuration can be rolled
-    back. A deletion frees the history, unless the author's configuration could bring the entry back.
+    """Whether a change empties the entry's history.
+
+    Adopting an edited directive does, so that the operator can roll all config files back. A deletion does
+    too, to free the space, unless the author's configuration could bring the entry back.
     """
     if change.is_adopted and change.key[0] == Kind.DIRECTIVE:
         return True

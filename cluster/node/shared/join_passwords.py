@@ -47,7 +47,9 @@ def _can_copy(user: User) -> bool:
 
 
 def _privileged(users: Users) -> list[User]:
-    """Returns the users with passwords that can copy all data anyway, or else the next best."""
+    """Returns the users whose passwords allow a node to join. These are the users that could copy all data
+    anyway. If none of them has a password, it is the default user, or else all enabled users.
+    """
     able = (user for user in (users.default, *users) if _can_copy(user))
     groups = (able, [users.default], (user for user in users if user.enabled))
     return next(filter(None, ([user for user in group if user.passwords] for group in groups)), [])
@@ -95,7 +97,8 @@ class JoinPasswords:
     def _next_hashes(self) -> Iterator[bytes]:
         """Yields the new passwords in this member's files, for users that remain able to copy all data.
 
-        Nodes without disks return blank with them. A rolling restart must leave a copy of the data.
+        A node without a disk joins as a new node after each restart, and may know only such a password. If it
+        were refused, a rolling restart would destroy every copy of the data.
         """
         precedence, content = self._precedence, self._core.shared.content
         precedence.tracker.check_files(_CHECK_INTERVAL_MS)
@@ -121,7 +124,8 @@ class JoinPasswords:
         """Returns those `hashes` of a source that are known to be later than the user's passwords."""
         content, key = self._core.shared.content, rival(source)
         edit = self._precedence.tracker.state.unloaded(source).get(Part.PASSWORDS)
-        # A local command has no date, so it may have retired what the files have.
+        # If a local command has changed the passwords, it may have retired those in the files. It has no
+        # date, so we cannot tell.
         if edit is None or credentials(user_value(user)) != credentials(
             self._precedence.wanted(content, key)
         ):
@@ -130,8 +134,10 @@ class JoinPasswords:
         return [each for each in hashes if fingerprint(Part.PASSWORDS, b"#" + each) in new]
 
     def _may_be_outdated(self, *, has_password: bool) -> bool:
-        """Whether this member may have missed a new password. Without a sign of that, it waits only as long
-        as its clients do, so that nodes can still join a cluster that has lost its majority.
+        """Whether this member may have missed a change of passwords, and must admit no node yet.
+
+        If nothing suggests a shared password, that ends after CLIENT_WAIT_MS, so that nodes can still join a
+        cluster that has lost its majority.
         """
         core, sharing = self._core, self._server.sharing
         if sharing is None or not (sharing.is_stale and core.management.cluster_id):

@@ -17,7 +17,9 @@ from starling.cluster.server.shared.entries import label
 
 
 class SharedLibraries:
-    """`own` has the versions of the shared libraries that were replaced while nothing could be shared."""
+    """`own` lists the shared libraries that a FUNCTION command has replaced while the cluster was managed by
+    hand, each with the shared version at that time. They are left alone until that version changes.
+    """
 
     def __init__(self, server: Server, core: Core, engine: Engine, own: dict[str, int]) -> None:
         self._own = own
@@ -90,8 +92,10 @@ class SharedLibraries:
         self._synced = self._libraries.by_name
 
     def _write(self, key: Key, code: bytes | None) -> bool:
-        """It does not count in `dirty`: a restarted primary that has lost its data must still yield to a
-        replica, which it does only while it has made no change.
+        """Loads or deletes a library, and returns whether that succeeded.
+
+        The write does not count in `dirty`. A restarted primary that has lost its data must still hand over
+        to a replica, which it does only as long as it has made no change.
         """
         if code is None:
             self._libraries.delete(key[1].decode("latin-1"))

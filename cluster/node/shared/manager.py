@@ -109,7 +109,9 @@ class SharedManager:
         self._update()
 
     def stop(self) -> None:
-        """Dates the last edits, since the next start cannot tell them from the work of a start script."""
+        """Dates the latest edits. At the next start, the node could not tell them from an old template that a
+        start script has copied.
+        """
         if self._content.version:
             self._precedence.tracker.read_files()
             self._precedence.file.wait(_FINAL_SAVE_MS)
@@ -168,8 +170,9 @@ class SharedManager:
     # Applying
 
     def _keeps_parts(self) -> bool:
-        """Whether a node may keep its own parts of a user that a change seems to leave alone. Release 1.0
-        does not record which it has set again.
+        """Whether this node may keep its own parts of a user if a shared change leaves them the same. It may
+        not beside release 1.0, which does not record whether a change has set a part to its old value on
+        purpose.
         """
         return not any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others)
 
@@ -312,14 +315,16 @@ class SharedManager:
 
     def _report(self) -> None:
         if self._precedence.file.is_saving:
-            return  # A restart after the answer must know, for example, that the AOF is outdated.
+            # The report lets the change be answered, so nodes.conf.own must be saved first. A restart must
+            # know, for example, that the AOF is outdated.
+            return
         failures = self._failures | self._libraries.failures
         if pending := [key for key in self._libraries.outdated() if key not in failures]:
             if self._world.now_ms() < self._report_by_ms:
                 return
             if self._server.replication.primary is None:
                 failures |= dict.fromkeys(pending, "it applies once the node accepts writes")
-        # The report has a size limit, and the author of the latest change is the one who waits for it.
+        # The report may be cut off, so the newest failures go first: a client may be waiting for those.
         newest = sorted(failures.items(), key=lambda failure: -self._content.get(*failure[0]).version)
         report = SharedApplied(self._content.version, describe_failures(dict(newest)))
         if report != self._reported:
@@ -394,7 +399,7 @@ class SharedManager:
         has_line = found is None or DEFAULT_USER in {*precedence.file.loaded, *precedence.file.written}
         is_changed = any(self._current(key) != precedence.own[key] for key in (DEFAULT_USER, REQUIREPASS))
         if not (has_line or is_changed or DEFAULT_USER in self._entries):
-            # The line would save nothing, and override a later edit of requirepass.
+            # A `user default` line would add no information, but would override a later edit of requirepass.
             options.user = tuple(line for line in options.user if line[0] != "default")
         return options
 

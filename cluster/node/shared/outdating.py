@@ -1,9 +1,14 @@
 """Decides which parts of a node's configuration a shared change replaces.
 
-A shared change outdates the parts that it alters or names. On a node that has missed versions, it outdates
-all parts. The first change of a user starts from its author's definition, so it also outdates a loaded part
-if the node's files have the author's by then, or if a command has replaced it on that node or on the author.
-If that command was saved and the line edited afterwards, the edit stays.
+A shared change outdates the parts that it alters or explicitly sets. A node that has missed versions cannot
+know which those were, so there it outdates all parts of the entry.
+
+The first shared change of a user starts from the definition on its *author*, the node that submitted it. So
+it also outdates a part that this node has loaded in two more cases:
+
+- This node's files have since been edited to the author's value.
+- A local command has replaced the part, on this node or on the author. But if that command was saved and the
+  saved line was edited afterwards, the edit still wins.
 """
 
 from __future__ import annotations
@@ -20,7 +25,9 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
 
 
 class Survivors(NamedTuple):
-    """What outlasts a change: the `later` edits, and the `untouched` parts unless they are `shadowed`."""
+    """The parts that a change does not outdate: the `later` edits, and the `untouched` parts unless the other
+    source of the default user's password overrides them (`shadowed`).
+    """
 
     later: list[Dated]
     untouched: set[Part]
@@ -28,8 +35,10 @@ class Survivors(NamedTuple):
 
 
 def changed_keys(before: Content, content: Content) -> list[Key]:
-    """Returns the own values whose rivals have changed. The line of `default` precedes requirepass, so that
-    an edit of the line cannot keep a requirepass that a command has replaced.
+    """Returns the keys of the node's own values whose shared entries have changed.
+
+    The `user default` line comes before requirepass. Otherwise an edit of the line could preserve a
+    requirepass that a command has replaced.
     """
     keys = {key for key, _ in before.entries.items() ^ content.entries.items()} - {REQUIREPASS}
     return [
@@ -78,7 +87,7 @@ def _applied_edits(own: OwnState, key: Key, old: Fingerprints, current: Fingerpr
 
 
 def _written_after(own: OwnState, key: Key, adopted: Fingerprints) -> list[Dated]:
-    """Returns the edits that are known to follow an edit which all members have loaded."""
+    """Returns this node's edits that are known to be later than the `adopted` one, which all members had."""
     found, new = own.unloaded(key), adopted.get(Part.PASSWORDS, [])
     loaded = own.loaded.get(key, {}).get(Part.PASSWORDS, Dated([]))
     if new != shared_parts(own.base, key).get(Part.PASSWORDS) and set(new) - set(loaded.fingerprints):
@@ -103,7 +112,9 @@ def overridden(own: OwnState, key: Key, current: Fingerprints) -> set[Part]:
 def _follows_save(
     edit: Dated | None, loaded: Dated, saved: list[str] | None, current: list[str] | None
 ) -> bool:
-    """An edit of what a save wrote is later than the command, unless it brings back what that replaced."""
+    """Whether `edit` was made after a local command was saved to the files, and so is later than that
+    command. It does not count if it brings back something that the command has replaced.
+    """
     if edit is None or saved is None or saved != current:
         return False
     return edit.fingerprints != saved and {*edit.fingerprints} & {*loaded.fingerprints} <= {*saved}
@@ -112,7 +123,7 @@ def _follows_save(
 def replaced_on_author(
     own: OwnState, key: Key, current: Fingerprints, new: Fingerprints, *, is_adopted: bool
 ) -> Iterator[tuple[Part, Dated]]:
-    """Yields the parts of a node's configuration that are earlier than its own change of an entry."""
+    """Yields the parts of this node's configuration that are older than the change that it is submitting."""
     next_line = own.unloaded(DEFAULT_USER).get(Part.PASSWORDS, Dated([]))
     for source in default_user.sources(key):
         later = _written_after(own, source, new) if is_adopted else []

@@ -1,7 +1,8 @@
 """The file nodes.conf.own, in which a node remembers when the values of its configuration were written.
 
-It is JSON with mode 0600. It has the fingerprints and dates of what the node has loaded and of what its files
-held, and the fields that 1.0 reads. A node with a damaged file acts as a blank one.
+It is JSON with mode 0600. It has the fingerprints and dates of the values that the node has loaded, and of
+those that it last saw in its files. It also has the fields that release 1.0 needs after a downgrade. If the
+file is damaged, the node acts as if it had started with an empty disk.
 """
 
 from __future__ import annotations
@@ -42,13 +43,17 @@ class OwnFile:
         self.written: Dates = {}
         """What it has last seen in its files."""
         self.overwritten: dict[str, dict[str, int]] = {}
-        """By key and part, the fingerprints and versions of what its files had before it saved them."""
+        """By key and part, the fingerprints and dates of what CONFIG REWRITE or ACL SAVE has overwritten."""
         self.was_readable = False
         """Whether it could read its files when it last tried."""
         self.all_channels = False
-        """The acl-pubsub-default for fingerprints. It stays, or a change of it would edit every user."""
+        """The acl-pubsub-default with which users are fingerprinted. It never changes, because every user
+        would otherwise look edited.
+        """
         self.version = 0
-        """That of the last change of a directive. It falls behind while the file cannot be written."""
+        """The version of the last shared change of a directive that these dates take into account. On disk,
+        it falls behind while the file cannot be written.
+        """
         self.own_libraries: dict[str, int] = {}
         """The shared libraries that were changed without the autopilot, with their versions."""
         self.outdated_aof: int | None = None

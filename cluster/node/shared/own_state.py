@@ -1,8 +1,11 @@
 """What a node knows about its own configuration, as the plain values that the rules of precedence take.
 
-A directive is one *part*. A user has three: `on` or `off`, its passwords, and its permissions. `requirepass`
-rivals the passwords of `default`. The *date* of a part is the version of the shared entry that it was written
-after. It wins while the entry has that version.
+A node's *own* values are those of its files, flags and environment. Each competes with one shared entry, its
+*rival*. The rival of `requirepass` is the user `default`.
+
+Values are compared in *parts*. A directive is one part. A user has three: `on` or `off`, its passwords, and
+its permissions. The *date* of a part is the version that its rival had when the part was written. The part
+wins as long as the rival has that version, and is *outdated* once a shared change replaces it.
 """
 
 from __future__ import annotations
@@ -20,8 +23,9 @@ OUTDATED: Final = -1
 class Dated(NamedTuple):
     """A part of an own value, which was written after this `version` of the shared entry.
 
-    Unless that `is_certain`, the part applies only once all members have it. `retired` are those of its
-    passwords that are older than the edit. A restart does not apply a part that `needs_acl_load`.
+    If `is_certain` is False, the part applies only once all members have it. `retired` lists the passwords
+    that the line still contains from before the shared value, and that must not become valid again. A part
+    with `needs_acl_load` applies after ACL LOAD, but not after a restart.
     """
 
     fingerprints: list[str]
@@ -55,15 +59,19 @@ class OwnState(NamedTuple):
     values: Mapping[Key, bytes]
     """The values that the node has loaded, defaults included."""
     loaded: Mapping[Key, Mapping[Part, Dated]]
-    """The dates of those that its configuration states."""
+    """The dates of the loaded values, except for defaults that the configuration does not mention."""
     written: Mapping[Key, Mapping[Part, Dated]]
     """The dates of what it has last seen in its files."""
     base: Content
     """The last version of the shared state that these dates take into account."""
     saved_users: Mapping[Key, Fingerprints]
-    """What the node has saved since it last loaded its users, unless an edit has undone that."""
+    """The users as CONFIG REWRITE or ACL SAVE has written them since they were last loaded, without the parts
+    that an edit has reverted.
+    """
     lacks_default_line: bool
-    """Whether the files are known to have no `user default` line. `written` keeps the dates of one."""
+    """Whether the files are known to have no `user default` line. `written` cannot show that, because it
+    keeps the dates of a removed line.
+    """
 
     def unloaded(self, key: Key) -> PartDates:
         """Returns the edits that the node has seen in its files, but not loaded."""

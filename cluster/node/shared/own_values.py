@@ -89,7 +89,9 @@ def fingerprints(key: Key, value: bytes | None) -> Fingerprints:
 
 
 def whole_fingerprint(key: Key, values: Mapping[Key, bytes | None]) -> str:
-    """Returns the fingerprint by which members compare their edits, and release 1.0 recognizes them."""
+    """Returns the fingerprint of a value with all its parts. Members compare their edits by it, and it is the
+    only kind that release 1.0 knows.
+    """
     value = values.get(key) or b""
     if key == DEFAULT_USER and (password := values.get(REQUIREPASS)) is not None:
         implied = password_rule(password)
@@ -103,7 +105,9 @@ def directive_values(options: ServerOptions) -> dict[Key, bytes]:
 
 
 def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
-    """An empty password is left out: it is a template's placeholder, and must not open a cluster."""
+    """Returns the shareable directives that the configuration sets. An empty password is left out: it is a
+    template's placeholder, and must not remove the cluster's password.
+    """
     found: dict[Key, Fingerprints] = {}
     for name, option in DIRECTIVES.items():
         if option.shared and (name in options.given or options.is_external(name)):

@@ -112,7 +112,9 @@ class Precedence:
         return decision.wanted(self.tracker.state, content, key)
 
     def plan_adoption(self, members: MemberIds, local: Iterable[Key], draft: Draft) -> None:
-        """Shares the edits that all other live members list too, and lists the rest and `local` changes."""
+        """Adds to `draft` the edits that all other live members have too. Also updates this node's list of
+        its remaining edits and of the directives that `local` commands have changed.
+        """
         edits = own_edits(self.tracker.state, draft.content, members)
         if REQUIREPASS in edits or (edits and members.failed):
             self.tracker.read_files()  # Only then does the choice depend on edits that are not loaded.

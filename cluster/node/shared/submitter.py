@@ -65,7 +65,8 @@ def describe_failures(failures: Mapping[Key, str]) -> str:
 def _relevant(report: str, keys: Iterable[Key]) -> str:
     """Drops the part of a member's report that is about other entries."""
     if not report.startswith(tuple(KIND_NAMES.values())):
-        # The member could not save. It has applied the change all the same, which is enough for first aid.
+        # The member could not save the change, but has applied it. That is enough for a directive that may be
+        # unstored.
         return "" if all(key in MAY_BE_UNSTORED or key[0] == Kind.INTERNAL for key in keys) else report
     labels = tuple(label(key) for key in keys if key[0] in KIND_NAMES)
     return _SEPARATOR.join(part for part in report.split(_SEPARATOR) if part.startswith(labels))
@@ -80,7 +81,9 @@ def _size_bytes(draft: Draft) -> int:
 
 
 def _is_independent(draft: Draft) -> bool:
-    """Whether a change writes only entries that changes of other entries do not read."""
+    """Whether a change can be batched with others, because no change of another entry reads what it
+    writes.
+    """
     return bool(draft.written) and all(key[0] == Kind.USER and key != DEFAULT_USER for key in draft.written)
 
 
@@ -164,14 +167,17 @@ class Submitter:
         return reply
 
     def _is_done(self, change: Change, key: Key, value: bytes | None) -> bool:
-        """Whether a write needs no round of agreement, as when many clients send the same at their start."""
+        """Whether the entry already has this value, so that no round of agreement is needed. That is common
+        when many clients send the same CONFIG SET as they start.
+        """
         shared, session = self._core.shared, change.session
         entry = shared.content.get(*key)
         if session is None or entry.value != value or key in shared.unstored.entries:
             return False
         if entry.version > change.since_version:
             return True
-        # Setting a value again resets the members that differ, and outdates unloaded edits.
+        # Setting the same value again still has an effect if a member differs from it or has an edit that is
+        # not loaded yet.
         return (
             session.origin.is_standalone
             and key[0] == Kind.DIRECTIVE

@@ -121,7 +121,9 @@ class RoutingPort(StandalonePort):
             if accepted is None:
                 return _CATCHING_UP
             if not end.proves(accepted):
-                self.world.call_at(self.world.now_ms() + RETRY_MS, end.abort)  # Its next one has new proofs.
+                # Proofs are sent only when a tunnel opens, so make the entry node open a new one with the
+                # passwords that it knows by then.
+                self.world.call_at(self.world.now_ms() + RETRY_MS, end.abort)
                 return _NO_PASSWORD
             end.is_trusted = True
         return self._accept_stream(end.key, by_tls, path)
