@@ -1,14 +1,13 @@
 """Lets the slots of a key-by-key reshard, each of which changes two claims, share their rumors.
 
-A claim that gains a slot is gossiped at once to all who would take part in a failover of the source: the slot
-owners and the source's replicas. If the target went down before they had it, a successor of the source could
-inherit the slot, and the target would delete its keys. The other members get the latest claim now and then,
-as all do if it only drops slots. A new role or config epoch, as after a failover, ends the burst.
+Only claims that drop slots are held back. One that gains a slot is not: if the target went down before the
+members had it, a successor of the source could inherit the slot, and the target would delete its keys. A new
+role or config epoch, as after a failover, ends the burst and is gossiped at once.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from starling.cluster.core.gossip.dissemination import BITMAP_MEMBERS, PERIOD_MS, Gossip
 from starling.cluster.core.state import parts
@@ -19,21 +18,17 @@ BUSY_CLAIMS = 4
 """How many changes of slots in a row are gossiped at once."""
 BURST_GAP_MS = 1000
 """A burst ends after this time without a change."""
-HOLD_MS = 500
-"""The time between the rumors that go to all members."""
+HOLD_MS = 1000
+"""The time between a source's rumors. It drops only slots that the target has won, so no owner changes."""
 
 
 @dataclass(slots=True)
 class _Burst:
     changes: int = 0
     ends_ms: int = 0
-    source_ids: set[str] = field(default_factory=set)
-    """The members from which this node has gained slots."""
 
     def count(self, now_ms: int) -> None:
-        if now_ms >= self.ends_ms:
-            self.changes, self.source_ids = 0, set()
-        self.changes += 1
+        self.changes = self.changes + 1 if now_ms < self.ends_ms else 1
         self.ends_ms = now_ms + BURST_GAP_MS
 
     def is_active(self, now_ms: int) -> bool:
@@ -72,33 +67,14 @@ class ClaimBursts:
         """Gossips this node's new claim, now or with the next rumor of its burst."""
         now_ms = self._env.now_ms
         before, self._latest = self._latest, self._me.claim_fact()
+        has_gained = bool(without(self._latest.slots, before.slots))
         if _moves_only_slots(before, self._latest):
             self._own.count(now_ms)
         else:
             self._own = _Burst()
-        gained = without(self._latest.slots, before.slots)
-        bystanders = self._bystanders(gained)
-        self.is_held = self._own.is_active(now_ms) and now_ms < self._held_until_ms
-        if not self.is_held or (gained and not bystanders):
+        self.is_held = not has_gained and self._own.is_active(now_ms) and now_ms < self._held_until_ms
+        if not self.is_held:
             self._spread()
-        elif gained:
-            self._gossip.spread(self._latest, has=bystanders)
-
-    def _bystanders(self, gained: int) -> tuple[str, ...]:
-        """Returns the members that need not learn at once that we have gained these slots."""
-        # Only a bitmap can leave members out, and with write acks a node without slots may be a voter.
-        if not gained or len(self._members.ids) > BITMAP_MEMBERS or self._env.settings.write_acks:
-            return ()
-        sources = {peer.node_id for peer in self._members.others if peer.claims & gained}
-        if not sources:
-            return ()
-        # This rumor replaces the previous one, which may still be owed to another source's replicas.
-        self._own.source_ids |= sources
-        return tuple(
-            peer.node_id
-            for peer in self._members.others
-            if not peer.claims and peer.primary_id not in self._own.source_ids
-        )
 
     def reveal(self) -> None:
         """Sends our latest claim now, because a tool may be about to compare the views of all nodes."""
@@ -128,7 +104,7 @@ class ClaimBursts:
 
     def _spread(self) -> None:
         self.is_held, self._spread_ms = False, self._env.now_ms
-        self._gossip.spread_to_rest(self._me.claim_fact())
+        self._gossip.spread(self._me.claim_fact())
         # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.
         self._gossip.spread(self._me.member_fact())
 

@@ -194,16 +194,6 @@ class Gossip:
         spreading.has.update(has)
         spreading.is_unsent = self._accept_duty(spreading, self._all_members(fact))
 
-    def spread_to_rest(self, fact: Fact) -> None:
-        """Gossips an update to all members, including those that spread() was told to leave out."""
-        current = self._current(fact_key(fact))
-        if current is None or current.fact.version != fact.version:
-            self.spread(fact)
-            return
-        current.has &= current.names
-        current.expires_ms = self._expiry_ms()
-        self._accept_duty(current, self._all_members(fact))
-
     def forget(self, node_id: str) -> None:
         """Stops gossiping any update about this node id, after CLUSTER FORGET has removed it."""
         for key in [key for key in self._spreading if key[1] == node_id]:
@@ -218,13 +208,10 @@ class Gossip:
         self._sweep()
         self._count_started(1)
         self._stats.rumors += 1
-        spreading = Spreading(fact, self._expiry_ms())
+        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(self._members.ids))))
+        spreading = Spreading(fact, self._env.now_ms + periods * PERIOD_MS)
         self._spreading[fact_key(fact)] = spreading
         return spreading
-
-    def _expiry_ms(self) -> int:
-        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(self._members.ids))))
-        return self._env.now_ms + periods * PERIOD_MS
 
     def _count_started(self, count: int) -> None:
         period = self._env.now_ms // PERIOD_MS

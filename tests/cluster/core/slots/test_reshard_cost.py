@@ -24,7 +24,7 @@ def effects_of(core, commands, then_ms):
     return effects
 
 
-def test_a_slot_owner_gets_each_claim_that_gains_a_slot():
+def test_a_claim_that_gains_a_slot_is_never_held_back():
     core = make_core()
     core.settings.node_timeout_ms = 15_000
     add_member(core, 1, slots=range(100, 200), epoch=4)

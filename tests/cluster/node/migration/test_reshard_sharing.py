@@ -42,18 +42,18 @@ def counts(cluster):
 
 
 @pytest.mark.slow
-def test_the_cost_for_other_nodes_depends_on_the_time_and_not_on_the_slots(cluster):
+def test_only_the_rumors_of_the_target_grow_with_the_slots(cluster):
     before = counts(cluster)
     move(cluster, 100, pause_ms=10)
     took_ms, rumors, pulls, saves = (new - old for old, new in zip(before, counts(cluster), strict=True))
     # The source and the target each gossip a claim and a member fact.
-    assert rumors <= 4 * (BUSY_CLAIMS + 2 + took_ms // HOLD_MS)
+    assert rumors <= 2 * (100 + BUSY_CLAIMS + 2 + took_ms // HOLD_MS)
     assert pulls <= len(cluster.hosts)
     assert saves <= 2 + took_ms // SLOT_SAVE_DELAY_MS
 
 
-@pytest.mark.parametrize(("count", "held_ms"), [(1, 0), (12, HOLD_MS)])
-def test_the_first_slot_spreads_at_once_and_the_last_after_the_hold(cluster, count, held_ms):
+@pytest.mark.parametrize(("count", "held_ms"), [(1, 0), (12, PERIOD_MS)])
+def test_the_first_slot_spreads_at_once_and_the_last_within_a_period(cluster, count, held_ms):
     move(cluster, count)
     cluster.run(held_ms + SPREAD_MS)
     assert owners(cluster, count - 1) == {cluster.hosts[1].node_id}
