@@ -41,7 +41,7 @@ class CommandDispatch:
     _to: Components
 
     def execute(self, command: admin.AdminCommand) -> str:
-        if self._slot_map.own_migrations:
+        if self._slot_map.own_migrations or self._slot_map.replicated.import_stage:
             admission.check_command(self._members, self._slot_map, command)
         if self._identity.holder_address and isinstance(command, _NEED_THE_ID):
             raise admin.CommandRefused(f"ERR {self._identity.refusal}")

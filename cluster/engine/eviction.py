@@ -235,6 +235,8 @@ class Eviction:
             for _ in range(LAZY_FREE_STEPS):
                 server.lazy_free.step()
             return over
+        if server.import_stage.name:
+            return over  # The source's stream may still change any key.
         wanted = over + min(AHEAD_BYTES, options.maxmemory // AHEAD_SHARE)
         is_behind = over - written_bytes > options.maxmemory // BEHIND_SHARE
         owed = written_bytes if is_behind and options.maxmemory == self._headroom_maxmemory else 0

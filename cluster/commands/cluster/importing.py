@@ -1,4 +1,4 @@
-"""CLUSTER IMPORT and CLUSTER IMPORTAPPLY, with which `starling import` fills an unsharded cluster.
+"""CLUSTER IMPORT and CLUSTER IMPORTAPPLY, with which `starling import` fills each shard of a cluster.
 
 An import is `copying`, then `complete`, and then ends. Until it ends, other clients cannot write and no key
 expires, because the source still decides both. The stage is replicated and saved in order with the keys, so a
@@ -25,13 +25,15 @@ _NOT_DATA_COMMANDS = ("eval", "fcall", "migrate", "cluster")
          since="0.1.0", flags="WRITE ADMIN NOSCRIPT NO_MULTI", acl="-WRITE",
          complexity="O(N) for the N keys of an unfinished import")  # fmt: skip
 def cluster_import(ctx: Context, *args: bytes) -> Reply:
-    """Starts, aborts, completes or ends the import of another server's data into an unsharded cluster."""
+    """Starts, aborts, completes or ends the import of another server's data into this shard."""
     server, stage = ctx.server, ctx.server.import_stage
     _require_primary(ctx)
     match [arg.upper() for arg in args]:
         case [b"START"]:
             if not stage.name and (server.stored_count() or server.scripting.libraries.has_unshared()):
                 raise CommandError("ERR The cluster has keys or functions")
+            if server.slot_state.marks or (server.core and server.core.slot_map.own_migrations):
+                raise CommandError("TRYAGAIN Slots are being migrated")
             stage.importer = ctx.session.id, server.replication.id
             stage.publish(COPYING)
             _apply(ctx, 0, _DISCARD)
@@ -81,9 +83,9 @@ def _end(server: Server) -> None:
 
 def _require_primary(ctx: Context) -> None:
     core = ctx.server.core
-    if core is None or ctx.server.is_sharded:
-        raise CommandError("ERR Only an unsharded cluster can import a server")
-    if not core.serving[0]:
+    if core is None:
+        raise CommandError("ERR Only a cluster can import a server")
+    if not core.me.owned or not core.serving[core.me.owned.bit_length() - 1]:
         raise CommandError("TRYAGAIN This node is not a serving primary")
 
 

@@ -95,6 +95,9 @@ class Reporter:
         settings, slot_map = self._settings, self._slot_map
         saved, participant = self._management.saved, self._participant
         has_open_slots = bool(slot_map.own_migrations or slot_map.migrating or slot_map.importing)
+        is_importing = bool(
+            slot_map.replicated.import_stage and self._members.me.owned and not settings.unsharded
+        )
         return Condition(
             stored_term=saved.record.term,
             stored_number=saved.record.number,
@@ -107,7 +110,7 @@ class Reporter:
             busy_with=self._busy_with(),
             attached_step=saved.attached_step,
             in_sync=participant.in_sync(),
-            is_migrating=has_open_slots or participant.status.is_migrating,
+            is_migrating=has_open_slots or is_importing or participant.status.is_migrating,
             step=participant.result,
             shared=self._shared.store.status,
         )

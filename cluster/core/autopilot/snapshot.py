@@ -43,6 +43,7 @@ class Member:
     - `attached_step`: the number of the step that last made it a replica, or 0.
     - `in_sync`: a primary's replicas that have all its data and could replace it.
     - `is_migrating`: it takes part in a slot migration of either kind, or is deleting the keys of one.
+      The target of a `starling import` counts too.
     - `busy_with`: what it must do before it can take part in a step, such as "shut down", or "".
     """
 

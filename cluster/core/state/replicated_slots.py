@@ -19,6 +19,11 @@ class ReplicatedSlots:
         self._migrations: dict[str, SlotMigration] = {}
         self.marks: Final[Mapping[int, SlotMark]] = self._marks
         self.migrations: Final[Mapping[str, SlotMigration]] = self._migrations
+        self.import_stage = ""
+        """The stage of an unfinished `starling import`, during which the shard's slots must not change."""
+
+    def set_import_stage(self, name: str) -> None:
+        self.import_stage = name
 
     def open(self, slot: int, mark: SlotMark) -> None:
         self._marks[slot] = mark
@@ -31,5 +36,6 @@ class ReplicatedSlots:
         self._migrations.update(records)
 
     def clear(self) -> None:
+        self.import_stage = ""
         self._marks.clear()
         self._migrations.clear()

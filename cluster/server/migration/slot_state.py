@@ -51,7 +51,7 @@ class ReplicatedSlotState:
         self.marks, self.migrations = self._replicated.marks, self._replicated.migrations
         self.in_doubt = InDoubtKeys(core, self._write)
         self.tokens = RestoreTokens(core, self._write_for_acks)
-        self.import_stage = ImportStage(self._write_for_acks)
+        self.import_stage = ImportStage(self._replicated, self._write_for_acks)
         self.write_offset = 0
         self.import_counts: Counter[int] = Counter()
         """How often each slot has become IMPORTING since the start."""
@@ -180,7 +180,6 @@ class ReplicatedSlotState:
         self._replicated.clear()
         self.in_doubt.by_slot.clear()
         self.tokens.newest.clear()
-        self.import_stage.clear()
         try:
             if self._core is not None and slot_records.RDB_FIELD in aux:
                 self._change(_decode(aux[slot_records.RDB_FIELD]))

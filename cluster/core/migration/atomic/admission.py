@@ -119,7 +119,11 @@ def check_command(members: parts.Members, slot_map: parts.SlotMap, command: Admi
 
 
 def _require_unused(members: parts.Members, slot_map: parts.SlotMap, slots: int) -> None:
-    """Raises CommandRefused if one of these slots belongs to an atomic migration of this primary."""
+    """Raises CommandRefused if one of these slots belongs to an atomic migration of this primary, or if
+    `starling import` is filling it.
+    """
+    if slot_map.replicated.import_stage:
+        raise CommandRefused("ERR Slots cannot move until `starling import` has finished")
     for record in slot_map.own_migrations.values():
         if shared := record.slots & slots:
             if _is_finishing(members, record):

@@ -18,9 +18,11 @@ def apply(local, *commands, session=None):
     return local.call("CLUSTER", "IMPORTAPPLY", 0, *args, session=session)
 
 
-def test_only_an_empty_unsharded_cluster_imports():
-    assert b"Only an unsharded" in Local(cluster=True).call("CLUSTER", "IMPORT", "START")
-    local = Local(unsharded=True)
+@pytest.mark.parametrize("kind", ["unsharded", "cluster"])
+def test_only_an_empty_cluster_imports(kind):
+    assert Local().call("CLUSTER", "IMPORT", "START").startswith(b"ERR")
+    assert Local(**{kind: True}).call("CLUSTER", "IMPORT", "START") == b"OK"
+    local = Local(**{kind: True})
     local.call("SET", "a", 1)
     assert b"has keys" in local.call("CLUSTER", "IMPORT", "START")
     assert local.call("GET", "a") == b"1"
