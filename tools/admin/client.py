@@ -93,6 +93,14 @@ NO_AUTH = Access()
 """The default connection settings: no password and no TLS."""
 
 
+class Encoded(list[Arg]):
+    """A request that its sender has already encoded as `data`. The list has only the command's name."""
+
+    def __init__(self, name: str, data: bytes) -> None:
+        super().__init__(name.split())
+        self.data = data
+
+
 class Client:
     """A connection to one node. It connects on the first call, and reconnects after a connection error.
 
@@ -312,6 +320,8 @@ def config(client: Client, name: str) -> str | None:
 
 
 def _pack(args: Sequence[Arg]) -> bytes:
+    if type(args) is Encoded:
+        return args.data
     # Command line arguments and config files may hold bytes that are not UTF-8.
     encoded = tuple(arg.encode(errors="surrogateescape") if isinstance(arg, str) else arg for arg in args)
     packed: bytes = hiredis.pack_command(encoded)  # type: ignore[arg-type]  # wrong in the stub

@@ -30,12 +30,14 @@ class InputFile:
 
     rdb: RdbFile
     entry: ShardEntry | None = None
+    owned: frozenset[int] | None = None
+    """The slots of the shard that has just sent the file, if it belongs to no backup."""
 
     @property
     def slots(self) -> frozenset[int]:
         """The slots whose keys count. A shard may also hold outdated keys of slots that it does not own."""
         if self.entry is None:
-            return ALL_SLOTS
+            return self.owned or ALL_SLOTS
         return frozenset(slot for first, last in self.entry.slots for slot in range(first, last + 1))
 
     @property
@@ -71,6 +73,8 @@ class Inputs:
         self.database = database
         self.current = self.files[0]
         """The file that is being read."""
+        self.stray_key: bytes | None = None
+        """A key that was left out because its shard does not own the slot."""
         self._done_bytes = 0
 
     def _expand(self, path: Path) -> list[InputFile]:
@@ -101,7 +105,7 @@ class Inputs:
     @property
     def may_overlap(self) -> bool:
         """Whether a key may occur twice. The files of one backup have disjoint slots."""
-        if any(file.entry is None for file in self.files):
+        if any(file.entry is None and file.owned is None for file in self.files):
             return True
         slots = [file.slots for file in self.files]
         return sum(map(len, slots)) > len(frozenset().union(*slots))
@@ -121,6 +125,8 @@ class Inputs:
             if type(part) is KeyRecord or isinstance(part, (LargeKey, UnsupportedKey)):
                 if (slot := key_slot(part.key)) in slots:
                     yield slot, part
+                else:
+                    self.stray_key = part.key
             elif isinstance(part, FunctionLibrary):
                 on_library(part.code)
 

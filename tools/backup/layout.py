@@ -44,6 +44,7 @@ class Layout:
 
     shards: list[Shard]
     unreachable: list[str] = field(default_factory=list)
+    members: list[Member] = field(default_factory=list)
 
     @property
     def serving(self) -> list[Shard]:
@@ -93,7 +94,7 @@ class Nodes:
         if not self.is_cluster:
             return Layout([self._standalone()])
         members = self._members()
-        layout = Layout([])
+        layout = Layout([], members=members)
         for member in members:
             if member.is_primary:
                 try:

@@ -42,11 +42,13 @@ class Stage:
 
     The stage's code adds to `keys`, and sets `done_bytes` to a function that returns the bytes processed so
     far. `total_bytes` is None if the size is not known in advance, as for a diskless snapshot.
+    `detail` returns more text to show.
     """
 
     def __init__(self, console: Console, name: str, total_bytes: int | None = None) -> None:
         self.keys = 0
         self.done_bytes: Callable[[], int] = lambda: 0
+        self.detail: Callable[[], str] = str
         self._console = console
         self._name = name
         self._total_bytes = total_bytes
@@ -80,7 +82,11 @@ class Stage:
         parts = [f"{done_bytes / self._total_bytes:.0%}" if self._total_bytes else decimal(done_bytes)]
         if self.keys:
             parts.append(counted(self.keys, "key"))
-        return ", ".join([*parts, f"{time.monotonic() - self._started_s:.1f} s"])
+        spent_s = time.monotonic() - self._started_s
+        parts.append(f"{spent_s:.1f} s")
+        if self._total_bytes and 0 < done_bytes < self._total_bytes:
+            parts.append(f"about {spent_s * (self._total_bytes / done_bytes - 1):.0f} s left")
+        return ", ".join(filter(None, [*parts, self.detail()]))
 
     def _print(self, done_bytes: int) -> None:
         self._console.print(f"{self._name}: {self._text(done_bytes)}", markup=False)

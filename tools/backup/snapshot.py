@@ -49,7 +49,7 @@ class SnapshotConnection(Client):
         name = next((each for each in ("starling", "valkey") if f"{each}_version" in fields), "redis")
         version = fields.get(f"{name}_version", "")
         self.server = f"{name} {version}"
-        options = [] if with_stream else [("rdb-only", "1")]
+        options = [("capa", "psync2")] if with_stream else [("rdb-only", "1")]
         if diskless:
             options.append(("capa", "eof"))
         if name == "valkey":
@@ -66,6 +66,14 @@ class SnapshotConnection(Client):
         self._send(b"PSYNC", b"?", b"-1")
         found = self._expect(rb"\+FULLRESYNC (\w+) (\d+).*", tick)
         return Position(found[1].decode(), int(found[2]))
+
+    def resume(self, position: Position, tick: Callable[[], None]) -> str | None:
+        """Asks for the stream after a position, instead of start() and chunks(). Returns the node's
+        replication id, or None if it would need a full sync.
+        """
+        self._send(b"PSYNC", position.id.encode(), b"%d" % (position.offset + 1))
+        found = self._expect(rb"\+(CONTINUE|FULLRESYNC) ?(\w*).*", tick)
+        return (found[2].decode() or position.id) if found[1] == b"CONTINUE" else None
 
     def chunks(self, tick: Callable[[], None]) -> Iterator[bytes]:
         """Yields the bytes of the RDB file."""

@@ -31,7 +31,8 @@ BACKUP_RULES = "+info +psync +replconf +cluster|nodes +cluster|shards +config|ge
 RESTORE_RULES = (
     "~* +@read +@write +@connection +info +time +cluster|nodes +cluster|shards +config|get +function|list"
 )
-IMPORT_RULES = RESTORE_RULES + " +cluster|import +cluster|importapply +psync +replconf +acl|list"
+IMPORT_RULES = RESTORE_RULES + " +cluster|import +cluster|importapply +cluster|migration +cluster|myshardid"
+IMPORT_RULES += " +psync +replconf +acl|list"
 
 Server = Annotated[
     str,
@@ -121,34 +122,51 @@ def restore(
         raise typer.Exit(130 if is_interrupt else INCOMPLETE if has_written else 1) from error
 
 
+Origin = Annotated[
+    str,
+    typer.Argument(
+        metavar="SOURCE",
+        help="Any node of a cluster, or a standalone primary or one of its Sentinels. A URL gives it "
+        "credentials and TLS settings of its own; with HOST:PORT, it shares the target's.",
+        show_default=False,
+    ),
+]
+Rehearse = Annotated[
+    bool,
+    typer.Option("--rehearse", help="Copy and verify, report the likely pause, and empty the target again."),
+]
+ReplicateFrom = Annotated[
+    str | None,
+    typer.Option(
+        metavar="HOST:PORT",
+        help="A node of the target as the source reaches it. Defaults to the target's primary.",
+        show_default=False,
+    ),
+]
+SentinelPassword = Annotated[
+    str | None,
+    typer.Option(help="Password for the source's Sentinels. Defaults to its login.", show_default=False),
+]
+
+
 @app.command("import")
 @with_access
 def import_(
-    origin: Annotated[
-        str,
-        typer.Argument(
-            metavar="SOURCE",
-            help="The Redis or Valkey primary, or one of its Sentinels. A URL gives it credentials and TLS "
-            "settings of its own; with HOST:PORT, it shares the target's.",
-            show_default=False,
-        ),
-    ],
+    origin: Origin,
     where: Annotated[
         str,
-        typer.Argument(metavar="TARGET", help="Any node of an empty unsharded cluster.", show_default=False),
+        typer.Argument(metavar="TARGET", help="Any node of an empty cluster.", show_default=False),
     ],
-    replicate_from: Annotated[
-        str | None,
-        typer.Option(
-            metavar="HOST:PORT",
-            help="A node of the target as the source reaches it. Defaults to the target's primary.",
-            show_default=False,
-        ),
+    rehearse: Rehearse = False,
+    database: Annotated[
+        int | None,
+        typer.Option(min=0, help="Import only this database, into database 0.", show_default=False),
     ] = None,
-    sentinel_password: Annotated[
-        str | None,
-        typer.Option(help="Password for the source's Sentinels. Defaults to its login.", show_default=False),
-    ] = None,
+    timeout: Annotated[
+        int, typer.Option(min=0, help="Seconds to wait for a node of the source that is down.")
+    ] = 120,
+    replicate_from: ReplicateFrom = None,
+    sentinel_password: SentinelPassword = None,
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also copy the users and settings that differ.")
     ] = False,
@@ -156,14 +174,17 @@ def import_(
     *,
     access: Access,
 ) -> None:
-    """Move a running Redis or Valkey server into an unsharded cluster, with a short pause of writes.
+    """Move a running Redis, Valkey or Starling cluster or server in, with a short pause of writes.
 
-    Afterwards the old server is a read-only replica of the cluster. Exits with code 1 if it fails before
-    changing anything, and 3 if it fails later. It can be run again after an interruption.
+    Afterwards the source serves reads and refuses writes. Exits with code 1 if it fails before changing
+    anything, and 3 if it fails later. It can be run again after an interruption.
     """
+    from starling.tools.importing.move import Move, MoveOptions
     from starling.tools.importing.run import Import
     from starling.tools.importing.source import Source
+    from starling.tools.importing.target import ImportTarget
 
+    run: Import | Move | None
     source, run = Source(*other_server(origin, access), sentinel_password), None
     upstream = parse_address(replicate_from) if replicate_from else None
     try:
@@ -173,7 +194,14 @@ def import_(
             closing(source),
             closing(Nodes(parse_address(where), access, say)) as nodes,
         ):
-            run = Import(source, nodes, upstream, with_settings=with_settings)
+            target, is_cluster = ImportTarget(nodes), source.inspect().get("cluster_enabled") == "1"
+            can_replicate = not (is_cluster or target.is_sharded) and database is None
+            if upstream and not can_replicate:
+                raise AdminError("--replicate-from applies only to a whole server and an unsharded target")
+            if can_replicate and not rehearse:
+                run = Import(source, target, upstream, with_settings=with_settings)
+            else:
+                run = Move(source, target, MoveOptions(database, rehearse, with_settings, yes, timeout))
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)

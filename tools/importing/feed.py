@@ -1,100 +1,156 @@
-"""Receives the source's snapshot and replication stream, as a replica does."""
+"""Receives the snapshot and replication stream of one source shard, as a replica does."""
 
 from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from threading import Condition, Event, Thread
 
 from starling.cluster.engine.peer_commands import translate
 from starling.protocol.psync import CommandStream, PsyncError
-from starling.tools.admin.client import AdminError
-from starling.tools.backup.progress import Stage
-from starling.tools.backup.snapshot import SnapshotConnection
+from starling.tools.admin.client import Access, Address, AdminError, UnreachableError, show
+from starling.tools.backup.snapshot import Position, SnapshotConnection
+from starling.tools.importing.source import SourceUnavailableError, is_unavailable
 
 _READ_BYTES = 128 << 10
 _WAIT_S = 0.05
 _NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"spublish"))
-"""Transactions need no atomicity here, because an interrupted import starts again."""
+"""Transactions need no atomicity here, because the target opens only at the end of the stream."""
 
 
 class Feed:
     """One full sync and the stream after it. `offset` is the replication offset of the commands taken so far.
 
-    Both wait in anonymous temporary files. The stream is received all the time, so that the source does not
-    drop the connection for exceeding its output buffer limit while the snapshot is being written.
+    Both wait in anonymous temporary files. A thread receives the stream all the time, so that the source does
+    not drop the connection for exceeding its output buffer limit while the snapshot is being written.
+
+    With `locate`, which returns the shard's current primary, that thread resumes a broken stream by PSYNC.
+    `error` is set when the feed has ended for good.
     """
 
-    def __init__(self, connection: SnapshotConnection) -> None:
-        self.id, self.offset = "", 0
-        self._connection = connection
+    def __init__(self, address: Address, access: Access, locate: Callable[[], Address] | None = None) -> None:
+        self.id, self.offset, self.snapshot_bytes = "", 0, 0
+        self.error: Exception | None = None
+        self.is_streaming = self.is_copied = False
+        self._access, self._locate = access, locate
+        self._connection = SnapshotConnection(address, access)
         self._snapshot, self._spool = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115
-        self._read = self._written = self._database = 0
+        self._read = self._written = self._database = self._received_offset = 0
         self._parser = CommandStream()
-        self._changed, self._is_closed = Condition(), Event()
-        self._error: Exception | None = None
-        self._thread = Thread(target=self._receive_stream, daemon=True)
+        self._changed, self._is_closed, self._has_snapshot = Condition(), Event(), Event()
+        self._thread = Thread(target=self._receive, daemon=True)
+        self._thread.start()
 
     def close(self) -> None:
         self._is_closed.set()
-        if self._thread.is_alive():
-            self._thread.join()
-        for each in (self._connection, self._snapshot, self._spool):
-            each.close()
+        self._thread.join()
+        self._snapshot.close()
+        self._spool.close()
 
-    def receive_snapshot(self, stage: Stage) -> Path:
+    @property
+    def address(self) -> Address:
+        return self._connection.address
+
+    @property
+    def lag_bytes(self) -> int:
+        return max(0, self._received_offset - self.offset)
+
+    def await_snapshot(self) -> Path:
         """Returns the path of the RDB file."""
-        self._connection.prepare(diskless=True, with_stream=True)
-        self.id, self.offset = self._connection.start(self._tick)
-        stage.done_bytes = self._snapshot.tell
-        self._snapshot.writelines(self._connection.chunks(self._tick))
-        self._snapshot.flush()
-        self._thread.start()
+        while not self._has_snapshot.wait(_WAIT_S):
+            if self.error is not None:
+                raise self.error
         return Path(f"/dev/fd/{self._snapshot.fileno()}")
+
+    def snapshot_copied(self) -> None:
+        self.is_copied = True
+        self._snapshot.close()
 
     def _tick(self) -> None:
         if self._is_closed.is_set():
             raise AdminError("the import has ended")
+        if self._locate is not None and self._locate() != self.address:
+            raise UnreachableError(f"{show(self.address)} is no longer a primary")
+
+    def _receive(self) -> None:
+        try:
+            self._receive_snapshot()
+            while True:
+                try:
+                    self._receive_stream()
+                except UnreachableError:
+                    if self._locate is None:
+                        raise
+                    self.is_streaming = False
+                    self._resume(self._locate)
+        except (AdminError, OSError) as error:
+            self.error, self.is_streaming = error, False
+        finally:
+            self._connection.close()
+
+    def _receive_snapshot(self) -> None:
+        self._connection.prepare(diskless=True, with_stream=True)
+        self.id, self.offset = self._connection.start(self._tick)
+        self._received_offset = self.offset
+        for chunk in self._connection.chunks(self._tick):
+            self.snapshot_bytes += self._snapshot.write(chunk)
+        self._snapshot.flush()
+        self.is_streaming = True
+        self._has_snapshot.set()
 
     def _receive_stream(self) -> None:
-        try:
-            for data in self._connection.stream(self._tick):
-                with self._changed:
-                    while data:
-                        size = os.pwrite(self._spool.fileno(), data, self._written)
-                        self._written, data = self._written + size, data[size:]
-                    self._changed.notify()
-        except (AdminError, OSError) as error:
-            self._error = error
+        for data in self._connection.stream(self._tick):
+            with self._changed:
+                self._received_offset += len(data)
+                while data:
+                    size = os.pwrite(self._spool.fileno(), data, self._written)
+                    self._written, data = self._written + size, data[size:]
+                self._changed.notify()
 
-    def take(self) -> Iterator[tuple[int, list[list[bytes]]]]:
-        """Yields the next writes, if any arrive soon, in runs that each have one database."""
-        self._parser.feed(self._next_bytes())
-        commands: list[list[bytes]] = []
+    def _resume(self, locate: Callable[[], Address]) -> None:
+        """A primary continues the stream only if its own history includes all that we have received."""
+        while not self._is_closed.wait(_WAIT_S):
+            self._connection.close()
+            self._connection = SnapshotConnection(locate(), self._access)
+            try:
+                self._connection.prepare(diskless=True, with_stream=True)
+                new_id = self._connection.resume(Position(self.id, self._received_offset), self._tick)
+            except AdminError as error:
+                if not is_unavailable(error):
+                    raise
+                continue
+            if new_id is None:
+                raise UnreachableError(f"{show(self.address)} cannot continue the replication stream")
+            self.id, self.is_streaming = new_id, True
+            return
+        raise AdminError("the import has ended")
+
+    def take(self, end: Position) -> Iterator[tuple[int, list[bytes]]]:
+        """Yields the next writes before `end`, each with its database, if any arrive soon."""
+        self._parser.feed(self._next_bytes(end))
         try:
             while (found := self._parser.next()) is not None:
                 argv, raw = found
                 self.offset += len(raw)
                 name = argv[0].lower() if argv else b"ping"
                 if name == b"select":
-                    yield self._database, commands
-                    self._database, commands = int(argv[1]), []
+                    self._database = int(argv[1])
                 elif name == b"lset":
-                    commands += translate(argv, (), 0) or [argv]
+                    yield self._database, (translate(argv, (), 0) or [argv])[0]
                 elif name not in _NOT_DATA:
-                    commands.append(argv)
+                    yield self._database, argv
         except PsyncError as error:
             raise AdminError(f"the source's replication stream is invalid: {error}") from error
-        yield self._database, commands
 
-    def _next_bytes(self) -> bytes:
+    def _next_bytes(self, end: Position) -> bytes:
         with self._changed:
-            if not self._changed.wait_for(lambda: self._read < self._written, _WAIT_S) and self._error:
-                # Not transient: a source that has restarted may have less data than the target by now.
-                raise AdminError(str(self._error)) from self._error
-            data = os.pread(self._spool.fileno(), _READ_BYTES, self._read)
+            has_data = self._changed.wait_for(lambda: self._read < self._written, _WAIT_S)
+            if self.id != end.id or not (has_data or self.is_streaming):
+                raise SourceUnavailableError(str(self.error or f"the link to {show(self.address)} broke"))
+            read_offset = self._received_offset - (self._written - self._read)
+            data = os.pread(self._spool.fileno(), min(_READ_BYTES, end.offset - read_offset), self._read)
             self._read += len(data)
             if self._read == self._written:
                 self._read = self._written = self._spool.truncate(0)

@@ -12,7 +12,6 @@ from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.copying import copy_entries, own_user
 from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
 from starling.tools.admin.settings.values import are_equal, describe, title
-from starling.tools.importing.source import Source
 
 _OF_THE_DEPLOYMENT = (
     "cluster-",
@@ -32,15 +31,13 @@ _OF_DURABILITY = ("save", "append", "no-append", "aof-", "auto-aof-", "rdb", "st
 class SettingsCopy:
     """Copies nothing unless `is_wanted`. `pending` holds what is still to be copied."""
 
-    def __init__(
-        self, source: Source, access: Access, report: Callable[[str], None], *, is_wanted: bool
-    ) -> None:
-        self._source, self._access, self._report, self._is_wanted = source, access, report, is_wanted
+    def __init__(self, access: Access, report: Callable[[str], None], *, is_wanted: bool) -> None:
+        self._access, self._report, self._is_wanted = access, report, is_wanted
         self.pending: Entries = {}
 
-    def compare(self, primary: Client) -> None:
+    def compare(self, source: Client, primary: Client) -> None:
         """Prints the differences. Raises AdminError if they are to be copied, but cannot be."""
-        old, new = read_settings(self._source.client), read_settings(primary)
+        old, new = read_settings(source), read_settings(primary)
         for kind, error in (old.errors | new.errors).items():
             if self._is_wanted:
                 raise AdminError(f"cannot compare the {kind}s: {error}")
@@ -64,12 +61,9 @@ class SettingsCopy:
         """Leaves out the tool's own user, whose old password it needs to connect after a failover."""
         self._copy(primary, [key for key in self.pending if key[0] == kind and key != own_user(self._access)])
 
-    def finish(self, primary: Address) -> None:
-        """Copies the rest. The source then replicates with its own login, which the target now has."""
-        source = self._source
-        if own_user(self._access) in self._copy(primary, [*self.pending]):
-            source.replicate_as(source.access)
-            source.save_role(self._report)
+    def finish(self, primary: Address) -> bool:
+        """Copies the rest. Returns whether that has replaced the tool's own user."""
+        return own_user(self._access) in self._copy(primary, [*self.pending])
 
     def _copy(self, primary: Address, keys: list[tuple[str, str]]) -> list[tuple[str, str]]:
         if not keys:

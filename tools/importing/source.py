@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
 
 from starling.tools.admin.client import (
@@ -18,7 +18,9 @@ from starling.tools.admin.client import (
     parse_fields,
     show,
 )
+from starling.tools.admin.migration.retry import is_transient
 from starling.tools.admin.nodes.preflight import Denial, denials
+from starling.tools.admin.settings.servers import member_address
 from starling.tools.backup.snapshot import EXPORT_ADVICE
 from starling.tools.importing.sentinels import Sentinels
 
@@ -26,12 +28,52 @@ RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "
     "+function|list +pubsub|numsub +subscribe +acl|list"
 )
-_ADVICE = {
-    "NOPERM": f"The source's user needs the ACL rules `{RULES}`",
-    **dict.fromkeys(("NOAUTH", "WRONGPASS"), "Give SOURCE as redis://[USER]:PASSWORD@HOST:PORT"),
-}
 _COMMANDS = ("REPLICAOF", "CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST", "PUBSUB NUMSUB")
 _SETTINGS = ("replica-read-only", "masteruser", "masterauth", "tls-replication")
+
+
+class SourceUnavailableError(AdminError):
+    """The source has failed in a way that a failover or restart there may repair."""
+
+
+@contextmanager
+def blamed(acl_rules: str) -> Iterator[None]:
+    """Keeps the source's errors from being retried or explained like those of the target."""
+    try:
+        yield
+    except SourceUnavailableError:
+        raise
+    except AdminError as error:
+        advice = {
+            "NOPERM": f". The source's user needs the ACL rules `{acl_rules}`",
+            **dict.fromkeys(("NOAUTH", "WRONGPASS"), ". Give SOURCE as redis://[USER]:PASSWORD@HOST:PORT"),
+        }.get(error.code if isinstance(error, ServerError) else "", "")
+        kind = SourceUnavailableError if is_unavailable(error) else AdminError
+        raise kind(str(error).rstrip(".") + advice) from error
+
+
+def is_unavailable(error: AdminError) -> bool:
+    return is_transient(error) or (isinstance(error, ServerError) and error.code == "NOMASTERLINK")
+
+
+def require_none_denied(denied: list[Denial], address: Address, acl_rules: str) -> None:
+    """Raises AdminError with the other ways to move the data if the source has refused commands."""
+    if not denied:
+        return
+    way = f"run `starling backup {show(address)} DIR` and `starling restore TARGET DIR`"
+    if any(each.command == "PSYNC" or each == Denial("REPLCONF", by_acl=True) for each in denied):
+        way = EXPORT_ADVICE
+    acl = (
+        f". Or, if you can change its ACL, grant `{acl_rules}`" if all(each.by_acl for each in denied) else ""
+    )
+    raise AdminError(
+        f"the source {' and '.join(map(str, denied))}. "
+        f"To move its data anyway, stop the application's writes, then {way}{acl}"
+    )
+
+
+def primary_of(fields: dict[str, str]) -> Address:
+    return fields.get("master_host", ""), int(fields.get("master_port", 0))
 
 
 class Source:
@@ -48,14 +90,8 @@ class Source:
     def close(self) -> None:
         self.client.close()
 
-    @contextmanager
-    def blamed(self) -> Iterator[None]:
-        """Keeps the source's errors from being retried or explained like those of the target."""
-        try:
-            yield
-        except AdminError as error:
-            advice = _ADVICE.get(error.code) if isinstance(error, ServerError) else None
-            raise AdminError(str(error).rstrip(".") + (f". {advice}" if advice else "")) from error
+    def blamed(self) -> AbstractContextManager[None]:
+        return blamed(RULES)
 
     def call(self, *args: Arg) -> Any:
         with self.blamed():
@@ -65,7 +101,7 @@ class Source:
         return parse_fields(self.call("INFO", *section).decode(errors="replace").splitlines())
 
     def inspect(self) -> dict[str, str]:
-        """Finds the primary if the address is a Sentinel's, and returns its INFO. Raises AdminError."""
+        """Finds the primary if the address is a Sentinel's or a `standalone-port`, and returns its INFO."""
         fields = self.info()
         if "sentinel_masters" in fields:
             sentinel = self.client.address
@@ -79,31 +115,25 @@ class Source:
             self.client.close()
             self.client = Client(masters.popitem()[1], self.access)
             fields = self.info()
-        if fields.get("cluster_enabled") == "1" or int(fields["redis_version"].split(".")[0]) < 7:
+        with self.blamed():
+            address = member_address(self.client, self.access) if "starling_version" in fields else None
+        if address and address != self.client.address:
+            self.client.close()
+            self.client = Client(address, self.access)
+            fields = self.info()
+        if int(fields["redis_version"].split(".")[0]) < 7:
             raise AdminError(
-                "the source must be Redis 7.0 or later, or Valkey, without cluster mode. "
+                "the source must be Redis 7.0 or later, Valkey or Starling. "
                 "Use `starling backup` and `starling restore` for other servers"
             )
-        self._check_commands()
         return fields
 
-    def _check_commands(self) -> None:
+    def check_commands(self) -> None:
         with self.blamed():
             denied = denials(self.client, [*_COMMANDS, "CLIENT PAUSE"])
         if denied and denied[-1].command not in _COMMANDS:
             self.pause_denial = denied.pop()
-        if not denied:
-            return
-        way = f"run `starling backup {show(self.client.address)} DIR` and `starling restore TARGET DIR`"
-        if any(each.command == "PSYNC" or each == Denial("REPLCONF", by_acl=True) for each in denied):
-            way = EXPORT_ADVICE
-        acl = (
-            f". Or, if you can change its ACL, grant `{RULES}`" if all(each.by_acl for each in denied) else ""
-        )
-        raise AdminError(
-            f"the source {' and '.join(map(str, denied))}. "
-            f"To move its data anyway, stop the application's writes, then {way}{acl}"
-        )
+        require_none_denied(denied, self.client.address, RULES)
 
     def offset(self, replication_id: str) -> int:
         """Returns the replication offset. Raises AdminError if the server has another history by now."""

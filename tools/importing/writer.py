@@ -1,77 +1,237 @@
-"""The connection on which an import writes to the target's primary."""
+"""The connections on which an import writes to the target's primaries."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+from functools import partial
+from itertools import chain
+from typing import Any, TypeAlias, TypeVar
 
 import hiredis
 
-from starling.tools.admin.client import Access, AdminError, Arg, Client, ServerError, checked, show
-from starling.tools.admin.migration.retry import UnstableClusterError
-from starling.tools.backup.large_values import slices
-from starling.tools.backup.layout import Shard
+from starling.protocol.keyslot import SLOTS, key_slot
+from starling.protocol.rdb.errors import quote_key
+from starling.protocol.resp.primitives import encode_command
+from starling.tools.admin.client import AdminError, Arg, Client, Encoded, ServerError, checked, info, show
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration.retry import RETRY_S, UnstableClusterError, is_transient
+from starling.tools.admin.migration.saving import await_save
+from starling.tools.backup import functions
 from starling.tools.backup.router import Request, Sender
-from starling.tools.backup.target import Target
+from starling.tools.importing.target import COPYING, ImportTarget
+from starling.tools.output import say
 
+_T = TypeVar("_T")
 _TIMEOUT_S = 30.0
-_WAIT_MS = 5000
-_ARGUMENT_BYTES = 16
-_Batch = tuple[int, Sequence[Sequence[Arg]]]
+_WAIT_MS = 500
+_COMMANDS_PER_REQUEST = 1000
+_BYTES_PER_REQUEST = 256 << 10
+Batch: TypeAlias = tuple[int, Sequence[Sequence[Arg]]]
+"""A database, and commands for it."""
 
 
-class FrozenTarget(Target):
-    """A target on which nothing expires. The source may extend or remove a TTL later in its stream."""
+class Writers(Sender):
+    """Sends commands with CLUSTER IMPORTAPPLY. It never repeats one, because most are not idempotent.
 
-    def now_ms(self) -> int:
-        return 0
+    Shards are numbered in slot order, and `owners` has the number for each slot. Each has its own thread.
+    """
 
-
-class Writer(Sender):
-    """Sends commands with CLUSTER IMPORTAPPLY. It never repeats one, because most are not idempotent."""
-
-    def __init__(self, shard: Shard, access: Access) -> None:
-        self.client = Client(shard.primary, access, timeout_s=_TIMEOUT_S)
-        self._replicas = len(shard.replicas)
-        self._pool = ThreadPoolExecutor(1)
+    def __init__(self, target: ImportTarget) -> None:
+        self._target = target
+        self.shards = target.shards()
+        self.owners = [0] * SLOTS
+        self.clients: list[Client] = []
+        self._pools: list[ThreadPoolExecutor] = []
+        self._evictions: list[str] = []
+        self._opened = opened = ExitStack()
+        for number, shard in enumerate(self.shards):
+            client = Client(shard.primary, target.nodes.access, timeout_s=_TIMEOUT_S)
+            self.clients.append(opened.enter_context(closing(client)))
+            opened.enter_context(client.pinned())
+            self._pools.append(opened.enter_context(ThreadPoolExecutor(1)))
+            for slot in shard.slots:
+                self.owners[slot] = number
 
     def close(self) -> None:
-        self._pool.shutdown()
-        self.client.close()
+        self._opened.close()
 
-    def step(self, name: str) -> None:
-        # After an interruption, the pool's thread may still be using the connection.
-        self._pool.submit(self.client.call, "CLUSTER", "IMPORT", name).result()
+    def _submit(self, number: int, work: Callable[[Client], _T]) -> Future[_T]:
+        # After an error or an interruption, the thread may still be using the connection.
+        return self._pools[number].submit(work, self.clients[number])
+
+    def each(self, work: Callable[[Client], _T]) -> list[_T]:
+        """Runs `work` for all primaries at once."""
+        return [future.result() for future in [self._submit(at, work) for at in range(len(self.shards))]]
+
+    # Stages
+
+    def stages(self) -> list[str]:
+        return self.each(lambda client: info(client, "cluster").get("import_stage", ""))
+
+    def step(self, name: str, numbers: Iterable[int] | None = None) -> None:
+        """Sends CLUSTER IMPORT to one shard after the other. Waits for one that cannot write yet, as while it
+        lacks a replica after a failover.
+        """
+
+        def refusal(number: int) -> str:
+            try:
+                self._submit(number, lambda client: client.call("CLUSTER", "IMPORT", name)).result()
+            except ServerError as error:
+                if not is_transient(error) or name == "ABORT":
+                    raise
+                self.require_same_shards()
+                return str(error)
+            return ""
+
+        for number in range(len(self.shards)) if numbers is None else numbers:
+            wait_until("the target", partial(refusal, number), RETRY_S, say)
+
+    def begin(self) -> None:
+        """Empties the shards, and takes over from any other run."""
+        self.step("START")
+        self.require_same_shards()
+        self._evictions = self.each(_evictions)
+
+    def require_same_shards(self) -> None:
+        shards = self._target.shards()
+        if [(each.primary, each.slots) for each in shards] != [
+            (each.primary, each.slots) for each in self.shards
+        ]:
+            raise UnstableClusterError("a primary or its slots have changed")
+        self.shards = shards
+
+    def require_import(self) -> None:
+        """Raises AdminError unless all shards are still copying for this run."""
+        self.each(partial(_exchange, [(0, [(b"DBSIZE",)])]))
+
+    def holds_import(self) -> bool:
+        """Returns whether any shard is still copying for this run. No shard can have opened then."""
+        for number in range(len(self.shards)):
+            with suppress(AdminError):
+                self._submit(number, _probe).result()
+                return True
+        return False
+
+    def require_no_evictions(self) -> None:
+        """Only nodes of release 1.1 and earlier evict during an import."""
+        if self.each(_evictions) != self._evictions:
+            raise AdminError("the target has evicted keys; raise its maxmemory")
 
     def wait_for_replicas(self) -> None:
         """Returns once any node that could take over has everything, whatever `cluster-write-acks` is."""
-        if self.client.call("WAIT", self._replicas, _WAIT_MS) < self._replicas:
-            raise UnstableClusterError(f"a replica of {show(self.client.address)} lags behind")
 
-    def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:  # noqa: ARG002
-        return self._pool.submit(self._exchange, [(database, requests)]).result
+        def lagging() -> str:
+            wanted = {shard.primary: len(shard.replicas) for shard in self.shards}
+            counts = self.each(lambda client: client.call("WAIT", wanted[client.address], _WAIT_MS))
+            for address, count in zip(wanted, counts, strict=True):
+                if count < wanted[address]:
+                    self.require_same_shards()  # That replica may have been marked as failed by now.
+                    return f"a replica of {show(address)} lags behind"
+            return ""
 
-    def replay(self, batches: Iterable[_Batch]) -> None:
-        """Applies writes of the source. They succeeded there, so an error means that the data differs."""
-        for reply in self._exchange(batches):
-            if isinstance(reply, ServerError):
-                raise AdminError(f"the target cannot apply a write of the source: {reply.reply}")
+        wait_until("the target", lagging, RETRY_S, say)
 
-    def _exchange(self, batches: Iterable[_Batch]) -> list[Any]:
-        pipeline = []
-        for database, commands in batches:
-            for some in slices(commands, _request_bytes):
-                request: list[Arg] = ["CLUSTER", "IMPORTAPPLY", database]
-                for argv in some:
-                    request += (len(argv), *argv)
-                pipeline.append(request)
-        return [
-            ServerError(self.client.address, str(reply)) if type(reply) is hiredis.ReplyError else reply
-            for replies in checked(self.client.pipeline(pipeline))
-            for reply in replies
-        ]
+    def save(self) -> None:
+        """Returns once all nodes have their keys and their stage on disk, if they persist at all."""
+        self.each(partial(await_save, report=say, all_writes=True))
+
+    # Data
+
+    def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:
+        numbers = [*map(self.owners.__getitem__, slots)]
+        groups: list[list[Request]] = [[] for _ in self.shards]
+        for number, request in zip(numbers, requests, strict=True):
+            groups[number].append(request)
+        sent = {
+            number: self._submit(number, partial(_exchange, [(database, group)]))
+            for number, group in enumerate(groups)
+            if group
+        }
+
+        def wait() -> list[Any]:
+            replies = {number: iter(future.result()) for number, future in sent.items()}
+            return [*map(next, map(replies.__getitem__, numbers))]
+
+        return wait
+
+    def replay(self, batches: Sequence[Sequence[Batch]]) -> None:
+        """Applies writes of the source, given for each shard."""
+        for future in [self._submit(at, partial(_replay, some)) for at, some in enumerate(batches) if some]:
+            future.result()
+
+    def set_libraries(self, wanted: functions.Libraries) -> None:
+        loads = [(b"FUNCTION", b"LOAD", code) for code in wanted.values()]
+        batch: Batch = 0, [(b"FUNCTION", b"FLUSH"), *loads]
+        self.replay([[] if held == wanted else [batch] for held in self.each(functions.installed)])
+
+    def clear(self, slots: frozenset[int], database: int | None = None) -> None:
+        """Deletes the keys of these slots, in one database or in all."""
+        keyspaces = self.each(lambda client: info(client, "keyspace"))
+        for number, shard in enumerate(self.shards):
+            for index in (int(name.removeprefix("db")) for name in keyspaces[number]):
+                if database not in (None, index) or slots.isdisjoint(shard.slots):
+                    continue
+                if shard.slots <= slots:
+                    self._run(number, index, [(b"FLUSHDB", b"ASYNC")])
+                    continue
+                cursor = None
+                while cursor != b"0":
+                    [(cursor, keys)] = self._run(number, index, [(b"SCAN", cursor or 0, b"COUNT", 1000)])
+                    self._run(number, index, [(b"UNLINK", key) for key in keys if key_slot(key) in slots])
+
+    def _run(self, number: int, database: int, commands: Sequence[Request]) -> list[Any]:
+        return checked(self._submit(number, partial(_exchange, [(database, commands)])).result())
 
 
-def _request_bytes(argv: Sequence[Arg]) -> int:
-    return sum([len(arg) for arg in argv if type(arg) is bytes]) + _ARGUMENT_BYTES * len(argv)
+def _probe(client: Client) -> None:
+    try:
+        _exchange([(0, [(b"DBSIZE",)])], client)
+    except ServerError as error:
+        # A full shard does not say whose import it has, but no run can get past require_import() there.
+        if error.code != "OOM" or info(client, "cluster").get("import_stage") != COPYING:
+            raise
+
+
+def _evictions(client: Client) -> str:
+    return info(client, "stats")["evicted_keys"]
+
+
+def _replay(batches: Sequence[Batch], client: Client) -> None:
+    """The writes succeeded on the source, so an error means that the data differs."""
+    commands = chain.from_iterable(some for _, some in batches)
+    for argv, reply in zip(commands, _exchange(batches, client), strict=True):
+        if isinstance(reply, ServerError):
+            start = " ".join(quote_key(arg) for arg in argv[:2] if isinstance(arg, bytes))
+            raise AdminError(f"the target cannot apply a write of the source ({start}): {reply.reply}")
+
+
+def _exchange(batches: Iterable[Batch], client: Client) -> list[Any]:
+    pipeline = [
+        request
+        for database, commands in batches
+        for at in range(0, len(commands), _COMMANDS_PER_REQUEST)
+        for request in _requests(database, commands[at : at + _COMMANDS_PER_REQUEST])
+    ]
+    replies = [*chain.from_iterable(checked(client.pipeline(pipeline)))]
+    if hiredis.ReplyError not in set(map(type, replies)):
+        return replies
+    return [
+        ServerError(client.address, str(each)) if type(each) is hiredis.ReplyError else each
+        for each in replies
+    ]
+
+
+def _requests(database: int, commands: Sequence[Sequence[Arg]]) -> Iterator[Encoded]:
+    """Wraps the commands in as few requests as fit into the smallest query buffer."""
+    request: list[Arg] = ["CLUSTER", "IMPORTAPPLY", database]
+    for argv in commands:
+        request.append(b"%d" % len(argv))
+        request += argv
+    data = encode_command([arg if type(arg) is bytes else str(arg).encode() for arg in request])
+    if len(commands) > 1 and len(data) > _BYTES_PER_REQUEST:
+        yield from _requests(database, commands[: len(commands) // 2])
+        yield from _requests(database, commands[len(commands) // 2 :])
+    else:
+        yield Encoded("CLUSTER IMPORTAPPLY", data)

@@ -10,7 +10,7 @@ from starling.tools.admin.client import Access, Client, UnreachableError, info
 from starling.tools.admin.members.form import view
 from starling.tools.admin.migration import rehearsal, retry
 from starling.tools.backup import subcommands
-from starling.tools.importing import run
+from starling.tools.importing.copying import Copy
 from starling.tools.up.ports import free_port
 from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
@@ -116,10 +116,8 @@ def launch(tmp_path):
 def test_import_between_hardened_servers(launch, starling, monkeypatch):
     old = launch(REDIS, LIMITS + without(f"{DANGEROUS} MIGRATE")).fill()
     new = launch("unsharded", LIMITS + without(f"{DANGEROUS} MIGRATE RESTORE"))
-    copy = run.Import._copy
-    monkeypatch.setattr(
-        run.Import, "_copy", lambda *a: (old.outlast_timeout(), new.outlast_timeout(), copy(*a))
-    )
+    copy = Copy.write
+    monkeypatch.setattr(Copy, "write", lambda *a: (old.outlast_timeout(), new.outlast_timeout(), copy(*a)))
     output = starling("import", old.where, new.where, "--yes", *LOGIN)
     assert "does not allow CLIENT PAUSE" in output
     assert "closed" not in output
@@ -188,8 +186,8 @@ def test_an_unfit_target_is_left_as_it_was(launch, starling, tmp_path, monkeypat
     assert not new.call("DBSIZE")
     assert "import_stage" not in info(new)
 
-    copy = run.Import._copy
-    monkeypatch.setattr(run.Import, "_copy", lambda *args: (copy(*args), old.call("WIPE")))
+    copy = Copy.write
+    monkeypatch.setattr(Copy, "write", lambda *args: (copy(*args), old.call("WIPE")))
     assert "rename-command" in starling(*importing, *LOGIN, code=3)
     assert new.call_all([("DBSIZE",), ("FUNCTION", "LIST"), ("SET", "a", 1)]) == [0, [], b"OK"]
 

@@ -44,8 +44,8 @@ class Shell:
         self._program = real_server() if peer == "redis-7.0" else peer_program(peer)
         self._folder, self._stack, self._starling = folder, stack, starling
         self._has_field_ttls = peer not in ("redis-7.0", "redis-7.2")
-        self._ports = {port: free_port() for port in (*OLD, *NEW, 7003, 6379, 6380)}
-        self._start_process, self._processes = start, {}
+        self._ports = {port: free_port() for port in (*OLD, *NEW, 6379, 6380)}
+        self._start_process = start
 
     def client(self, port):
         return self._stack.enter_context(closing(connect(self._ports[port])))
@@ -63,8 +63,6 @@ class Shell:
         if args[0] == "redis-cli":
             reply = subprocess.run(args, capture_output=True, text=True, check=True).stdout
             assert not reply.startswith("ERR"), reply
-            if "SHUTDOWN" in args:
-                self._processes[port].process.wait(60)
             return reply
         if args[0] == "redis-server":
             return self._start(port, [self._program, *args[1:], "--repl-diskless-sync-delay", "0"])
@@ -79,7 +77,7 @@ class Shell:
 
     def _start(self, port, args):
         folder = self._folder / str(port)
-        self._processes[port] = self._start_process("--bind", "127.0.0.1", command=args, folder=folder)
+        self._start_process("--bind", "127.0.0.1", command=args, folder=folder)
         self.wait(port, lambda client: client.call("PING"))
 
     def wait(self, port, holds):
@@ -129,37 +127,15 @@ def test_replication_of_a_standalone_server_and_back(shell):
 
 
 def test_the_procedures_for_a_cluster(shell):
-    start, slots, epoch, meet, stop, replicate, fence, save, restart = lines_of("Replication of a cluster")
     shell.old_cluster()
-    shell.likewise(start)
-    for index, (first, last) in enumerate(even_shares(3)):
-        shell.run(slots.replace("7000", str(NEW[index])).replace("0 5460", f"{first} {last}"))
-        shell.run(epoch.replace("7000", str(NEW[index])).replace("EPOCH 1", f"EPOCH {index + 1}"))
-    for port in NEW[1:]:
-        shell.run(meet.replace("7001", str(port)))
-    shell.wait_ok(NEW)
-    shell.likewise(stop)
-    shell.wait_ok(OLD)
+    shell.likewise("starling node --port 7000 --cluster-enabled yes --save ''")
+    shell.run("starling create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002 --yes")
+    shell.wait_ok(OLD + NEW)
     expected = shell.fill(*OLD)
-    shell.likewise(replicate)
-    for port in NEW:
-        shell.wait(port, has("master_link_status", "up"))
+    fence, backup, restore = lines_of("Backup and restore")
     shell.run(fence)
     for key in ("a", "b", "c"):  # One for each shard.
         assert "NOREPLICAS" in shell.run(f"redis-cli -c -p 6000 SET {key} late")
-    for old, new in zip(map(shell.client, OLD), NEW, strict=True):
-        shell.wait(new, lambda it, old=old: has("slave_repl_offset", offset_of(old))(it))
-    shell.likewise(save)
-    shell.likewise(restart)
-    shell.wait_ok(NEW)
-    assert_equal(shell.contents(*NEW), expected)
-    shell.run(start.replace("7000", "7003"))
-    shell.run(re.search("`(starling add-node .*)`", PAGE.read_text())[1])
-    shell.wait(7003, has("master_link_status", "up"))
-
-    shell.likewise("redis-cli -p 7000 FLUSHALL")
-    fence, backup, restore = lines_of("Backup and restore")
-    shell.run(fence)
     shell.run(backup)
     assert "Restored and verified 60 keys" in shell.run(restore)
     assert_equal(shell.contents(*NEW), expected)
@@ -202,7 +178,3 @@ def test_an_unsharded_cluster_refuses_writes_throughout_its_move(starling, tmp_p
         until("a primary after the restart", lambda: any(map(refuses_writes, old.nodes)))
         run(f"{restore} --with-settings")
         assert new.client().set("key", "new", get=True) == b"early"
-
-
-def offset_of(client):
-    return field(client, "replication", "master_repl_offset")

@@ -32,23 +32,12 @@ from tests.peers.content import assert_equal
 from tests.peers.workloads import fill, newer_writes
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import repeating, until
+from tests.tools.importing.sides import KILLED_AT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("import"), pytest.mark.timeout(900)]
 
 HOST = "127.0.0.1"
 OPTIONS = {"cluster_settle_ms": 200, "cluster_write_acks_timeout_ms": 30_000}
-KILLED_AT = """
-import os, sys
-from starling.tools.admin.client import Client
-from starling.tools.cli import main
-send, step = Client.pipeline, sys.argv[1].split()
-def pipeline(self, requests, **options):
-    if requests and list(requests[0][: len(step)]) == step:
-        os.kill(os.getpid(), 9)
-    return send(self, requests, **options)
-Client.pipeline = pipeline
-main(sys.argv[2:])
-"""
 
 
 class Target(Cluster):
@@ -88,22 +77,6 @@ def old(launch):
     server = launch(REDIS_7_0, config="")
     server.run("SET a 1", "RPUSH list a b")
     return server
-
-
-@pytest.fixture
-def before(monkeypatch):
-    """Returns a function that schedules an action for just before the tool next sends a command."""
-    actions, send = {}, Client.pipeline
-
-    def pipeline(self, requests, **options):
-        for step in [*actions]:
-            if requests and tuple(requests[0][: len(step)]) == step:
-                actions.pop(step)()
-        return send(self, requests, **options)
-
-    monkeypatch.setattr(Client, "pipeline", pipeline)
-    yield lambda step, action: actions.update({tuple(step.split()): action})
-    assert not actions
 
 
 def accepts_writes(port):

@@ -10,7 +10,7 @@ from starling.tools.admin.client import AdminError, Client, ServerError, Unreach
 
 _ARGUMENT_COUNTS = {
     **dict.fromkeys(("CLIENT PAUSE", "CLUSTER IMPORT", "FUNCTION LIST", "PUBSUB NUMSUB", "REPLCONF"), 1),
-    **dict.fromkeys(("CLUSTER SETSLOT", "CONFIG SET", "PSYNC", "REPLICAOF", "WAIT"), 2),
+    **dict.fromkeys(("CLUSTER MIGRATION", "CLUSTER SETSLOT", "CONFIG SET", "PSYNC", "REPLICAOF", "WAIT"), 2),
     **dict.fromkeys(("CLUSTER IMPORTAPPLY", "RESTORE", "SET"), 3),
 }
 """With this many dashes as arguments, a command passes the arity check, which precedes the ACL check, and

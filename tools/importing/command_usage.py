@@ -1,0 +1,37 @@
+"""Finds the commands in the source's statistics that the target would refuse."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from starling.tools.admin.client import Client, ServerError
+from starling.tools.admin.common.units import counted
+
+_BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots")
+_NEED_DATABASES = ("move", "swapdb")
+
+
+def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool) -> Iterator[str]:
+    """`servers` has the source's INFO commandstats. `gains_slots` means that only the target is sharded."""
+    calls: Counter[str] = Counter()
+    for fields in servers:
+        for name, value in fields.items():
+            if name.startswith("cmdstat_"):
+                calls[name.removeprefix("cmdstat_")] += int(value.split(",")[0].removeprefix("calls="))
+    names = [name for name, _ in (+calls).most_common() if name not in _BETWEEN_SERVERS]
+    [described] = target.pipeline([("COMMAND", "INFO", "ping", *names)])
+    if isinstance(described, ServerError):
+        yield f"cannot tell which of the source's commands the target has: {described}"
+        return
+    refused, limited = [], []
+    for name, entry in zip(names, described[1:], strict=True):
+        text = f"{name.replace('|', ' ').upper()} ({counted(calls[name], 'call')})"
+        if entry is None or (gains_slots and name in _NEED_DATABASES):
+            refused.append(text)
+        elif gains_slots and (name == "exec" or b"movablekeys" in entry[2] or entry[3] != entry[4]):
+            limited.append(text)
+    if refused:
+        yield f"the source has run commands that the target would refuse: {', '.join(refused)}"
+    if limited:
+        yield f"the source has run commands whose keys must share a slot on shards: {', '.join(limited)}"

@@ -1,0 +1,209 @@
+"""Brings the data of the source's shards to the target: first their snapshots, and then their streams."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager
+from typing import NamedTuple
+
+from rich.filesize import decimal
+
+from starling.protocol.rdb.errors import quote_key
+from starling.tools.admin.client import AdminError, info, show
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.nodes.preflight import DeniedError, denials, require_size
+from starling.tools.backup.inputs import Inputs
+from starling.tools.backup.passes import Passes
+from starling.tools.backup.progress import Stage
+from starling.tools.backup.snapshot import Position
+from starling.tools.backup.survey import Survey
+from starling.tools.backup.target import Target
+from starling.tools.importing.feed import Feed
+from starling.tools.importing.routing import SELECT_ONE, ReshardError, StreamRouter
+from starling.tools.importing.source import SourceUnavailableError
+from starling.tools.importing.target import ImportTarget
+from starling.tools.importing.writer import Writers
+from starling.tools.output import out, say
+
+_CAUGHT_UP_S = 0.2
+_ROUNDS_WITHOUT_GAIN = 10
+_SLOW_ROUND_S = 1.5
+
+
+class FrozenTarget(Target):
+    """A target on which nothing expires. The source may extend or remove a TTL later in its stream."""
+
+    def now_ms(self) -> int:
+        return 0
+
+
+class Snapshots(NamedTuple):
+    feeds: dict[frozenset[int], Feed]
+    inputs: Inputs
+    survey: Survey
+    target: FrozenTarget
+
+
+class Copy:
+    """The caller puts a feed for the slots of each source shard into `feeds`, and may replace it later.
+
+    `blame` wraps the errors of the source. `forwards_functions` suits only one source and one target shard:
+    several sources would each send the same FUNCTION LOAD.
+    """
+
+    def __init__(
+        self,
+        target: ImportTarget,
+        database: int | None = None,
+        *,
+        blame: Callable[[], AbstractContextManager[None]],
+        forwards_functions: bool = False,
+    ) -> None:
+        self.feeds: dict[frozenset[int], Feed] = {}
+        self._target, self._database = target, database
+        self._blame, self._forwards_functions = blame, forwards_functions
+
+    def close(self) -> None:
+        for feed in self.feeds.values():
+            feed.close()
+
+    def describe_lag(self) -> str:
+        return "lag " + ", ".join(
+            f"{decimal(each.lag_bytes)} ({show(each.address)})" for each in self.feeds.values()
+        )
+
+    def _pass(self, name: str, inputs: Inputs) -> Stage:
+        stage = Stage(out, name, inputs.total_bytes)
+        stage.done_bytes = lambda: inputs.done_bytes
+        stage.detail = lambda: f"{decimal(inputs.done_bytes)}, {self.describe_lag()}"
+        return stage
+
+    def receive(self) -> Snapshots:
+        """Waits for the snapshots that are yet to be copied, and checks that the target can hold them."""
+        feeds = {slots: feed for slots, feed in self.feeds.items() if not feed.is_copied}
+        with Stage(out, "receiving the snapshot") as stage, self._blame():
+            stage.done_bytes = lambda: sum(feed.snapshot_bytes for feed in feeds.values())
+            inputs = Inputs([feed.await_snapshot() for feed in feeds.values()], self._database)
+        for file, slots in zip(inputs.files, feeds, strict=True):
+            file.owned = slots
+        self._target.shards()
+        target = FrozenTarget(self._target.nodes)
+        survey = Survey(inputs, target)
+        with self._pass("checking", inputs) as stage:
+            survey.run(stage)
+        if inputs.stray_key is not None:
+            raise ReshardError(f"a shard has the key {quote_key(inputs.stray_key)} without owning its slot")
+        self._check(survey, target)
+        if modules := sorted({name for file in inputs.files for name in file.rdb.skipped_modules}):
+            say(f"Skipping module data that belongs to no key: {', '.join(modules)}.")
+        return Snapshots(feeds, inputs, survey, target)
+
+    def _check(self, survey: Survey, target: FrozenTarget) -> None:
+        for keys in (survey.unsupported, survey.unfit):
+            if keys.count:
+                raise AdminError(f"the target cannot hold {counted(keys.count, 'key')}: {keys}")
+        if not target.has_database(last := max(survey.keys, default=0)):
+            advice = (
+                f", which shards lack. {SELECT_ONE}"
+                if self._target.is_sharded
+                else "; raise the target's `databases`"
+            )
+            raise AdminError(f"the source uses database {last}{advice}")
+        target.require_memory(target.layout, survey.slot_bytes)
+        for primary in self._target.primaries():
+            require_size(primary, survey.largest_bytes)
+            for denial in denials(primary, sorted(survey.commands)):
+                if denial.by_acl:  # CLUSTER IMPORTAPPLY ignores rename-command.
+                    raise DeniedError(primary, denial)
+
+    def write(self, snapshots: Snapshots, writers: Writers) -> None:
+        """Replaces the keys in the snapshots' slots, and reads every key back."""
+        feeds, inputs, survey, target = snapshots
+        writers.clear(frozenset().union(*feeds))
+        writers.set_libraries(survey.libraries)
+        passes = Passes(inputs, survey, target, writers)
+        with self._pass("copying", inputs) as stage:
+            passes.write(stage, replace=True)
+        with self._pass("verifying", inputs) as stage:
+            found = passes.compare(stage)
+        writers.require_no_evictions()
+        for kind, keys in (("missing", found.missing), ("different", found.different)):
+            if keys.count:
+                raise AdminError(f"verification found {counted(keys.count, 'key')} {kind} ({keys})")
+        for feed in feeds.values():
+            feed.snapshot_copied()
+
+    def drain(self, ends: Mapping[frozenset[int], Position], writers: Writers) -> None:
+        """Applies each stream exactly up to a position that its source has reported."""
+        for slots, end in ends.items():
+            feed = self.feeds[slots]
+            router = StreamRouter(
+                writers,
+                slots,
+                self._database,
+                is_sharded=self._target.is_sharded,
+                forwards_functions=self._forwards_functions,
+            )
+            while feed.offset < end.offset:
+                router.apply(feed.take(end))
+            if (feed.id, feed.offset) != end:
+                raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
+
+    def catch_up(self, drain: Callable[[], object]) -> None:
+        """Calls `drain` until that takes only a moment."""
+        feeds, best_s, rounds, began_s = self.feeds.values(), float("inf"), 0, time.monotonic()
+        first, first_lag = sum(feed.offset for feed in feeds), sum(feed.lag_bytes for feed in feeds)
+
+        def detail() -> str:
+            lag, spent_s = sum(feed.lag_bytes for feed in feeds), time.monotonic() - began_s
+            left = f"about {spent_s * lag / (first_lag - lag):.0f} s left, " if 0 < lag < first_lag else ""
+            return left + self.describe_lag()
+
+        with Stage(out, "catching up") as stage:
+            stage.done_bytes, stage.detail = lambda: sum(feed.offset for feed in feeds) - first, detail
+            while (took_s := timed(drain)) > _CAUGHT_UP_S:
+                best_s, rounds = (took_s, 0) if took_s < best_s else (best_s, rounds + 1)
+                if rounds == _ROUNDS_WITHOUT_GAIN:
+                    if took_s < _SLOW_ROUND_S:
+                        return
+                    raise AdminError("the source gets writes faster than the target can apply them")
+
+    def verify_totals(self, sources: Iterable[dict[str, str]], writers: Writers) -> int:
+        """Compares the target with the sources' INFO at the drained offsets. Returns the number of keys."""
+        writers.require_no_evictions()
+        wanted, found = _totals(sources), _totals(writers.each(lambda client: info(client, "keyspace")))
+        if self._database is not None:
+            selected = wanted.get(f"db{self._database}")
+            wanted = {"db0": selected} if selected else {}
+        if wanted != found:
+            writers.require_import()
+            raise AdminError(
+                f"verification failed: the source has {_show(wanted)}, but the target has {_show(found)}"
+            )
+        return sum(keys for keys, _ in found.values())
+
+
+def timed(work: Callable[[], object]) -> float:
+    began_s = time.monotonic()
+    work()
+    return time.monotonic() - began_s
+
+
+def _totals(servers: Iterable[dict[str, str]]) -> dict[str, tuple[int, int]]:
+    """Returns the numbers of keys and of keys with a TTL in each database, given the fields of INFO."""
+    totals: dict[str, tuple[int, int]] = {}
+    for fields in servers:
+        for name, value in fields.items():
+            if match := re.match(r"keys=([1-9]\d*),expires=(\d+)", value):
+                keys, expires = totals.get(name, (0, 0))
+                totals[name] = keys + int(match[1]), expires + int(match[2])
+    return totals
+
+
+def _show(totals: dict[str, tuple[int, int]]) -> str:
+    texts = (
+        f"{counted(keys, 'key')} ({ttls:,} with a TTL) in {name}" for name, (keys, ttls) in totals.items()
+    )
+    return " and ".join(texts) or "no keys"

@@ -1,0 +1,391 @@
+"""The steps of `starling import` where the source cannot become the target's replica, as with shards.
+
+In this order, the two sides never both accept writes:
+
+1. Each target shard starts an import, and so refuses writes. It gets the snapshots, and then the streams.
+2. All nodes of the source are closed for writes (write_limit.py).
+3. The target gets the rest of the streams. Each shard is marked complete, on its replicas and disks too.
+4. Only then does the import end on any shard.
+
+The tool keeps no state. If the source is closed and no shard is copying, a run continues with step 3.
+Otherwise it starts again, and reopens the source once all shards are copying for this run.
+"""
+
+from __future__ import annotations
+
+import select
+import sys
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+from starling.tools.admin.client import AdminError, config, info, key_count, show
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration import retry
+from starling.tools.admin.nodes.preflight import denials
+from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.admin.settings.state import DIRECTIVE, USER
+from starling.tools.backup.snapshot import Position
+from starling.tools.importing.command_usage import usage_warnings
+from starling.tools.importing.copying import Copy, timed
+from starling.tools.importing.settings import SettingsCopy
+from starling.tools.importing.source import (
+    Source,
+    SourceUnavailableError,
+    require_none_denied,
+)
+from starling.tools.importing.source_shards import RULES, SourceShards
+from starling.tools.importing.target import COPYING, ImportTarget, despite_failovers
+from starling.tools.importing.write_limit import WriteLimit
+from starling.tools.importing.writer import Writers
+from starling.tools.output import say
+
+_T = TypeVar("_T")
+_SOURCE_FAILURES_MAX = 10
+_FOLLOW_S = 0.1
+_SOURCE_COMMANDS = ("CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST")
+
+
+@dataclass
+class MoveOptions:
+    """The flags of `starling import`."""
+
+    database: int | None
+    rehearse: bool
+    with_settings: bool
+    yes: bool
+    timeout_s: int
+
+
+class Move:
+    """One run of `starling import`."""
+
+    _source: SourceShards
+    _limit: WriteLimit
+
+    def __init__(self, entry: Source, target: ImportTarget, options: MoveOptions) -> None:
+        self._entry, self._target, self._options = entry, target, options
+        self._settings = SettingsCopy(target.nodes.access, say, is_wanted=options.with_settings)
+        self._failures = 0
+        self._has_begun = self._is_undone = self._may_be_open = self._has_ended = False
+
+    def outcome(self) -> str:
+        """Describes the state after a failure, or returns "" if nothing was changed."""
+        if self._has_ended:
+            return "The target has all the data and accepts writes"
+        if self._may_be_open:
+            return "The source refuses writes, and the target may too. Run the import again to finish"
+        if not self._has_begun:
+            return ""
+        source = "The source still takes the writes"
+        if self._limit.may_be_closed:
+            source = "Some nodes of the source may refuse writes"
+        target = "is empty again" if self._is_undone else "keeps its partial copy and refuses writes"
+        return f"{source}, and the target {target}. The import can be run again"
+
+    def run(self, confirm: Callable[[str], None]) -> None:
+        """Raises AdminError unless only the target accepts writes, or it is empty after a rehearsal."""
+        self._source = SourceShards(self._entry.client.address, self._entry.access)
+        with closing(self._source):
+            self._await_source(self._source.refresh)
+            self._check_access()
+            primaries = self._target.primaries()
+            self._limit = WriteLimit(self._source, [each.call("CLUSTER", "MYSHARDID") for each in primaries])
+            self._prepare(confirm)
+            despite_failovers(self._attempt)
+        if not self._options.rehearse:
+            self._has_ended = True
+            self._settings.finish(self._target.shards()[0].primary)
+            say("The target accepts writes, and the source only reads. Point the clients at the target.")
+            say("To go back without the target's new writes, stop those first, and reopen the source with:")
+            for command in self._limit.reopen_commands():
+                say(f"  {command}")
+
+    # Before the copy
+
+    def _check_access(self) -> None:
+        source, target = self._source, self._target
+        if {shard.id for shard in target.shards()} & {*source.node_ids.values()}:
+            raise AdminError("the source and the target are the same cluster")
+        target.check_commands("CLUSTER MIGRATION")
+        for address, _ in source.reachable("server"):
+            with source.blamed():
+                require_none_denied(denials(source.clients[address], _SOURCE_COMMANDS), address, RULES)
+
+    def _prepare(self, confirm: Callable[[str], None]) -> None:
+        source, target, limit = self._source, self._target, self._limit
+        shards = [info(each) for each in target.primaries()]
+        is_busy = limit.may_be_closed or any(each.get("import_connected") == "1" for each in shards)
+        if self._options.rehearse and is_busy:
+            raise AdminError(
+                "an import into this target is running or has begun its switch; it cannot be rehearsed"
+            )
+        is_copied = self._is_copied([each.get("import_stage", "") for each in shards])
+        if not is_copied:
+            self._check_sides()
+        limit.warn_of_missing_files()
+        self._settings.compare(source.primary_clients[0], target.primaries()[0])
+        held = sum(map(key_count, shards))
+        discarding = f", discarding the {counted(held, 'key')} of an unfinished import" if held else ""
+        if self._options.rehearse:
+            self._settings.pending.clear()
+            if held:
+                confirm(f"Rehearse{discarding}?")
+            return
+        if not is_copied:
+            confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
+        elif self._settings.pending:
+            confirm("The data is already imported. Copy these users and settings?")
+        if not limit.try_saving() and not is_copied:
+            confirm("Continue anyway?")
+        self._settings.copy_before_switch(target.shards()[0].primary, USER)
+
+    def _is_copied(self, stages: list[str]) -> bool:
+        """Returns whether only the opening of the target is left. Raises AdminError if no step is safe."""
+        is_closed = self._limit.is_closed()
+        if is_closed and COPYING not in stages:
+            return True
+        # While the source has our limit, only the end of the import leaves a shard without a stage.
+        if self._limit.may_be_closed and not all(stages):
+            flaw = "another has lost the end of its copy" if is_closed else "the source accepts writes again"
+            raise AdminError(
+                f"the import has ended on a shard of the target, but {flaw}. "
+                "See 'Choosing a side by hand' in docs/reference/import.md"
+            )
+        return False
+
+    def _check_sides(self) -> None:
+        source, target, database = self._source, self._target, self._options.database
+        target.require_empty()
+        for shard in target.shards():
+            if shard.open_slots:
+                raise AdminError(
+                    f"the target has the open slots {show_ranges(shard.open_slots)}; run `starling fix`"
+                )
+            if not target.nodes.is_managed and (
+                reason := shortage(target.nodes.client(shard.primary), len(shard.replicas))
+            ):
+                raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
+        self._await_source(source.libraries)
+        has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
+        statistics = [fields for _, fields in source.reachable("commandstats")]
+        for text in usage_warnings(
+            statistics, target.primaries()[0], gains_slots=target.is_sharded and not has_slots
+        ):
+            say(f"warning: {text}")
+        if obstacle := self._limit.obstacle():
+            say(f"warning: the switch will have to wait: {obstacle}")
+        shards = self._source.read().values()
+        keys = sum(map(key_count, shards))
+        say(f"The source has {counted(keys, 'key')} in {counted(len(shards), 'shard')}.")
+        if database is not None:
+            selected = sum(key_count({"": each.get(f"db{database}", "")}) for each in shards)
+            if keys and not selected:
+                raise AdminError(f"the source has no keys in database {database}")
+            say(
+                f"Database {database} has {selected:,} of them. The switch stops the writes to all databases."
+            )
+
+    # The copy
+
+    def _attempt(self) -> None:
+        with closing(Writers(self._target)) as writers:
+            self._await_source(self._source.refresh)
+            if self._is_copied(stages := writers.stages()):
+                if any(stages):
+                    self._may_be_open = True
+                    self._limit.close_replicas(where_reachable=True)
+                    self._open(writers)
+                return
+            self._target.require_empty()
+            if self._limit.may_be_closed:
+                self._source.read()
+                self._begin(writers)  # The source must not wait for the snapshots.
+        with closing(Copy(self._target, self._options.database, blame=self._source.blamed)) as copy:
+            snapshots = self._despite_source(copy, copy.receive)
+            with closing(Writers(self._target)) as writers:
+                try:
+                    self._begin(writers)
+                    copy.write(snapshots, writers)
+                    self._despite_source(copy, partial(self._finish, copy, writers))
+                except BaseException as error:
+                    if not (isinstance(error, AdminError) and retry.is_transient(error)):
+                        self._undo(writers)
+                    raise
+
+    def _begin(self, writers: Writers) -> None:
+        self._has_begun = True
+        writers.begin()
+        self._may_be_open = False
+        # A replica that took over as `complete` would let a later run open the target with old data.
+        writers.wait_for_replicas()
+        writers.save()
+        if self._limit.may_be_closed:
+            self._limit.reopen()
+
+    def _undo(self, writers: Writers) -> None:
+        if self._limit.may_be_closed:
+            return
+        with suppress(AdminError):
+            if not self._options.rehearse:
+                self._source.read()  # If the source has died, the target may hold the only copy.
+            writers.step("ABORT")
+            self._is_undone = True
+
+    def _await_source(self, step: Callable[[], object]) -> None:
+        def failure() -> str:
+            try:
+                step()
+            except SourceUnavailableError as error:
+                return str(error)
+            return ""
+
+        wait_until("the source", failure, self._options.timeout_s, say)
+
+    def _despite_source(self, copy: Copy, step: Callable[[], _T]) -> _T:
+        """Repeats a step after each failure of the source, once all its streams flow again."""
+        while True:
+            self._await_source(partial(self._connect, copy))
+            try:
+                return step()
+            except SourceUnavailableError as error:
+                self._failures += 1
+                if self._failures > _SOURCE_FAILURES_MAX:
+                    raise
+                say(f"Waiting for the source: {error}")
+                time.sleep(self._failures * _FOLLOW_S)
+
+    def _connect(self, copy: Copy) -> None:
+        """Gives each source shard a feed. Raises SourceUnavailableError while one is about to resume."""
+        self._source.refresh()
+        self._source.libraries()
+        for slots, fields in self._source.read().items():
+            feed = copy.feeds.get(slots)
+            if feed is not None and feed.error is None:
+                if feed.is_copied and (not feed.is_streaming or feed.id != fields["master_replid"]):
+                    raise SourceUnavailableError(f"the stream from {show(feed.address)} has not resumed")
+                continue
+            if feed is not None and feed.error is not None:
+                with suppress(SourceUnavailableError), self._source.blamed():
+                    raise feed.error
+                say(f"Copying the slots {show_ranges(slots)} again: {feed.error}")
+                feed.close()
+            copy.feeds[slots] = self._source.new_feed(slots)
+
+    def _drain(self, copy: Copy, writers: Writers) -> list[dict[str, str]]:
+        """Applies the streams up to the sources' current offsets, and returns their INFO at those."""
+        self._source.require_no_reshard()
+        sources = self._source.read()
+        ends = {
+            slots: Position(each["master_replid"], int(each["master_repl_offset"]))
+            for slots, each in sources.items()
+        }
+        copy.drain(ends, writers)
+        writers.require_import()
+        writers.wait_for_replicas()
+        return [*sources.values()]
+
+    def _verify(self, copy: Copy, writers: Writers) -> int:
+        keys = copy.verify_totals(self._drain(copy, writers), writers)
+        writers.set_libraries(self._source.libraries())
+        return keys
+
+    def _finish(self, copy: Copy, writers: Writers) -> None:
+        if self._limit.may_be_closed and writers.holds_import():
+            self._limit.reopen()
+        if not all(feed.is_copied for feed in copy.feeds.values()):
+            copy.write(copy.receive(), writers)
+        drain = partial(self._drain, copy, writers)
+        copy.catch_up(drain)
+        # Only now is it known whether the data fits into the source's maxmemory.
+        self._settings.copy_before_switch(writers.clients[0].address, DIRECTIVE)
+        writers.save()  # The save during the pause then has little left to write, if there is an AOF.
+        keys = self._verify(copy, writers)
+        copy.catch_up(drain)
+        if self._options.rehearse:
+            self._end_rehearsal(copy, writers, keys)
+            return
+
+        def obstacle() -> str:
+            found = self._limit.obstacle()
+            drain()
+            return found
+
+        if self._options.yes:
+            wait_until("the source", obstacle, self._options.timeout_s, say)
+        else:
+            self._await_operator(copy, drain, obstacle)
+        self._switch(copy, writers)
+
+    def _await_operator(self, copy: Copy, drain: Callable[[], object], obstacle: Callable[[], str]) -> None:
+        self._failures = 0
+        while True:
+            say(f"Following the source: {copy.describe_lag()}. Ctrl-C cancels the import.")
+            say("Stop the source's writes and switch to the target now? [y/N]")
+            while not select.select([sys.stdin], [], [], _FOLLOW_S)[0]:
+                drain()
+            if not (answer := sys.stdin.readline()):
+                raise AdminError("the input has ended before the switch was confirmed")
+            if answer.strip().lower() in ("y", "yes"):
+                if not (reason := obstacle()):
+                    return
+                say(f"Cannot switch yet: {reason}.")
+
+    # The switch
+
+    def _last_checks(self, copy: Copy, writers: Writers) -> int:
+        """Applies the rest of the streams, and checks that they were those of all primaries."""
+        primaries = self._source.primaries
+        keys = self._verify(copy, writers)
+        self._source.require_same_primaries(primaries, self._limit.needed_nodes())
+        writers.require_same_shards()
+        return keys
+
+    def _end_rehearsal(self, copy: Copy, writers: Writers, keys: int) -> None:
+        pause_s = timed(self._source.refresh) + timed(partial(self._verify, copy, writers))
+        pause_s += timed(writers.require_same_shards) + timed(writers.save)
+        writers.step("ABORT")
+        writers.wait_for_replicas()
+        writers.save()
+        say(
+            f"Copied and verified {counted(keys, 'key')}. "
+            f"A switch would pause writes for about {1000 * pause_s:.0f} ms."
+        )
+        say("The source is unchanged, and the target is empty again.")
+
+    def _switch(self, copy: Copy, writers: Writers) -> None:
+        limit = self._limit
+        try:
+            limit.close_replicas()
+            self._drain(copy, writers)
+            began_s = time.monotonic()
+            limit.close()
+            keys = self._last_checks(copy, writers)
+            limit.require_closed()
+        except BaseException:
+            if writers.holds_import():
+                limit.reopen()
+            raise
+        paused_ms = 1000 * (self._open(writers) - began_s)
+        say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
+
+    def _open(self, writers: Writers) -> float:
+        """Ends the import on the shards that still have it, and returns when the last one opened.
+
+        The first shard decides between two runs: it starts and ends first, and completes last.
+        """
+        self._may_be_open = True
+        unopened = [number for number, stage in enumerate(writers.stages()) if stage]
+        writers.step("COMPLETE", reversed(unopened))
+        writers.wait_for_replicas()
+        writers.save()
+        writers.step("END", unopened)
+        opened_s = time.monotonic()
+        writers.wait_for_replicas()
+        writers.save()
+        return opened_s

@@ -1,0 +1,152 @@
+"""Sends each write of a source's replication stream to the target shard that owns its keys."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import pairwise
+
+import starling.cluster.commands  # noqa: F401 - importing it registers all commands
+from starling.cluster.spec.command import COMMANDS
+from starling.protocol.keyslot import SLOTS, key_slot
+from starling.protocol.rdb.errors import quote_key
+from starling.tools.admin.client import AdminError
+from starling.tools.admin.common.units import first_few
+from starling.tools.importing.writer import Writers
+
+_OF_A_RESHARD = (b"restore-asking", b"trimslots", b"cluster")
+_KEYS_SHOWN = 5
+_NEEDS_ONE_SLOT = "whose keys are in different slots. On shards, the application must give them one hash tag"
+SELECT_ONE = "Pass --database N to import one database into database 0"
+
+
+class ReshardError(AdminError):
+    """The streams of two shards have no common order, so a moved key could end up deleted or outdated."""
+
+    def __init__(self, sign: str) -> None:
+        super().__init__(
+            f"the source is being resharded: {sign}. Finish or fix the reshard, and move no slots during the "
+            "import (`starling pause` stops a self-managing cluster's own moves)"
+        )
+
+
+class StreamRouter:
+    """Applies the stream of the source shard that owns `slots`. `database`, if set, selects one database."""
+
+    def __init__(
+        self,
+        writers: Writers,
+        slots: frozenset[int],
+        database: int | None,
+        *,
+        is_sharded: bool,
+        forwards_functions: bool,
+    ) -> None:
+        self._writers, self._slots, self._selected = writers, slots, database
+        self._is_sharded, self._forwards_functions = is_sharded, forwards_functions
+        self._needs_keys = is_sharded or len(slots) < SLOTS
+        self._pending: list[list[tuple[int, list[list[bytes]]]]] = [[] for _ in writers.shards]
+
+    def apply(self, writes: Iterable[tuple[int, list[bytes]]]) -> None:
+        """Raises AdminError at a write that the target cannot repeat."""
+        for database, argv in writes:
+            name = argv[0].lower()
+            if name == b"function":
+                if self._forwards_functions:
+                    self._add(0, 0, argv)
+            elif name in _OF_A_RESHARD and len(self._slots) < SLOTS:
+                raise ReshardError(f"its stream has {name.decode().upper()}")
+            elif name == b"flushall" or (name == b"flushdb" and self._selected in (None, database)):
+                self._send()
+                is_one = name == b"flushdb" and self._selected is None
+                self._writers.clear(self._slots, database if is_one else None)
+            elif name in (b"swapdb", b"move", b"copy") and (self._is_sharded or self._selected is not None):
+                self._between_databases(name, database, argv)
+            else:
+                self._route(name, database, argv)
+        self._send()
+
+    def _send(self) -> None:
+        pending, self._pending = self._pending, [[] for _ in self._pending]
+        self._writers.replay(pending)
+
+    def _add(self, slot: int, database: int, argv: list[bytes]) -> None:
+        batches = self._pending[self._writers.owners[slot]]
+        if batches and batches[-1][0] == database:
+            batches[-1][1].append(argv)
+        else:
+            batches.append((database, [argv]))
+
+    def _between_databases(self, name: bytes, origin: int, argv: list[bytes]) -> None:
+        """Handles a command that names a database, when the target gets only one."""
+        ours, options = self._selected or 0, [arg.lower() for arg in argv[3:]]
+        if name == b"copy":
+            named = [int(options[at + 1]) for at, each in enumerate(options) if each == b"db"]
+            destination = (origin, *named)[-1]
+        else:
+            origin, destination = int(argv[1]) if name == b"swapdb" else origin, int(argv[2])
+        if origin == destination:
+            if name == b"copy":
+                self._route(name, origin, [*argv[:3], b"REPLACE"])
+        elif self._selected is None or destination == ours or (name, origin) == (b"swapdb", ours):
+            raise _refusal(argv, argv[1:3], "which needs a second database")
+        elif name == b"move":
+            self._route(b"del", origin, [b"DEL", argv[1]])
+
+    def _route(self, name: bytes, database: int, argv: list[bytes]) -> None:
+        if self._selected is not None:
+            if database != self._selected:
+                return
+            database = 0
+        elif database and self._is_sharded:
+            raise _refusal(argv, argv[1:2], f"in database {database}, which shards lack. {SELECT_ONE}")
+        if not self._needs_keys:
+            self._add(0, database, argv)
+            return
+        keys = _keys(name, argv)
+        slots = set(map(key_slot, keys))
+        if not slots <= self._slots:
+            raise ReshardError(
+                f"a shard got a write for slot {min(slots - self._slots)}, which it did not own"
+            )
+        if len(slots) == 1 or not self._is_sharded:
+            self._add(slots.pop(), database, argv)
+        else:
+            for key, part in zip(keys, _split(name, argv, keys), strict=True):
+                self._add(key_slot(key), database, part)
+
+
+def _keys(name: bytes, argv: list[bytes]) -> list[bytes]:
+    spec = COMMANDS.get(name)
+    if spec is not None and spec.subcommands and len(argv) > 1:
+        spec = spec.subcommands.get(argv[1].lower())
+    keys = []
+    if spec is not None and spec.accepts_argc(len(argv)):
+        keys = [argv[spec.single_key]] if spec.single_key else spec.keys(argv)
+    if not keys:
+        raise _refusal(argv, argv[1:2], "which the target does not support")
+    if name == b"sort":
+        # SORT also reads the keys that match its patterns. Those have the pattern's slot only by a hash tag.
+        for option, pattern in pairwise(argv[2:]):
+            is_pattern = option.lower() in (b"by", b"get") and b"*" in pattern
+            if is_pattern and {key_slot(pattern), key_slot(pattern.replace(b"*", b"", 1))} != {
+                key_slot(argv[1])
+            }:
+                raise _refusal(argv, [*keys, pattern], _NEEDS_ONE_SLOT)
+    return keys
+
+
+def _split(name: bytes, argv: list[bytes], keys: list[bytes]) -> list[list[bytes]]:
+    """Returns one command for each key. A conditional command is in the stream only if it has succeeded."""
+    if name in (b"del", b"unlink"):
+        return [[argv[0], key] for key in keys]
+    if name in (b"mset", b"msetnx"):
+        return [[b"SET", key, value] for key, value in zip(keys, argv[2::2], strict=True)]
+    if name == b"msetex":
+        options = [each for each in argv[2 + 2 * len(keys) :] if each.lower() not in (b"nx", b"xx")]
+        return [[b"SET", key, value, *options] for key, value in zip(keys, argv[3::2], strict=False)]
+    raise _refusal(argv, keys, _NEEDS_ONE_SLOT)
+
+
+def _refusal(argv: list[bytes], keys: list[bytes], reason: str) -> AdminError:
+    name = argv[0][:64].decode(errors="replace").upper()
+    return AdminError(f"the source ran {name} on {first_few([*map(quote_key, keys)], _KEYS_SHOWN)}, {reason}")

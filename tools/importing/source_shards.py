@@ -1,0 +1,190 @@
+"""Follows the primaries of the source's shards through failovers, and notices a reshard."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, suppress
+from threading import Event, Lock, Thread
+
+from starling.tools.admin.client import (
+    Access,
+    Address,
+    AdminError,
+    Client,
+    Clients,
+    UnreachableError,
+    info,
+    key_count,
+    show,
+)
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.nodes.replicas import listed_replicas
+from starling.tools.backup import functions
+from starling.tools.backup.layout import ALL_SLOTS, Nodes
+from starling.tools.importing.feed import Feed
+from starling.tools.importing.routing import ReshardError
+from starling.tools.importing.source import SourceUnavailableError, blamed, primary_of
+from starling.tools.output import say
+
+RULES = "+info +psync +replconf +config +cluster|nodes +cluster|shards +function|list +acl|list"
+_WATCH_S = 0.2
+_QUIET_TICKS = 10
+"""While all streams flow, the layout is read only on every tenth tick, because that is costly."""
+
+
+class SourceShards:
+    """The source, where a standalone server and its replicas count as one shard.
+
+    `primaries` maps each shard's slots to its last known primary, and `node_ids` has all nodes by address.
+    A thread keeps both current, because a stream must resume before the new primary's backlog overflows.
+    """
+
+    def __init__(self, entry: Address, access: Access) -> None:
+        self.access = access
+        self.clients = Clients(access)
+        self.primaries: dict[frozenset[int], Address] = {}
+        self.node_ids: dict[Address, str] = {entry: ""}
+        with self.blamed():
+            self._nodes = Nodes(entry, access, say)
+        self.is_cluster, self.is_managed = self._nodes.is_cluster, self._nodes.is_managed
+        self._reshard: ReshardError | None = None
+        self._listed_primaries: set[Address] = set()
+        self._last_read: dict[frozenset[int], dict[str, str]] = {}
+        self._feeds: dict[frozenset[int], Feed] = {}
+        self._lock, self._is_closed = Lock(), Event()
+        self._thread = Thread(target=self._watch, daemon=True)
+        self._thread.start()
+
+    def close(self) -> None:
+        self._is_closed.set()
+        self._thread.join()
+        self._nodes.close()
+        self.clients.close()
+
+    def blamed(self) -> AbstractContextManager[None]:
+        return blamed(RULES)
+
+    @property
+    def primary_clients(self) -> list[Client]:
+        return [self.clients[address] for address in self.primaries.values()]
+
+    def new_feed(self, slots: frozenset[int]) -> Feed:
+        feed = Feed(self.primaries[slots], self.access, lambda: self.primaries[slots])
+        self._feeds = self._feeds | {slots: feed}
+        return feed
+
+    def _watch(self) -> None:
+        ticks = 0
+        while not self._is_closed.wait(_WATCH_S):
+            ticks += 1
+            if ticks % _QUIET_TICKS == 0 or not all(feed.is_streaming for feed in self._feeds.values()):
+                with suppress(AdminError):
+                    self.refresh()
+
+    def refresh(self) -> None:
+        """Raises SourceUnavailableError unless each shard has one primary, and AdminError after a reshard."""
+        with self._lock, self.blamed():
+            if self._reshard is None:
+                (self._read_cluster if self.is_cluster else self._read_servers)()
+        self.require_no_reshard()
+
+    def require_no_reshard(self) -> None:
+        if self._reshard is not None:
+            raise self._reshard
+
+    def _read_cluster(self) -> None:
+        layout = self._nodes.layout()
+        self.node_ids = {each.address: each.id for each in layout.members if "handshake" not in each.flags}
+        self._listed_primaries = {shard.primary for shard in layout.shards}
+        found = {shard.slots: shard.primary for shard in layout.serving}
+        for shard in layout.shards:
+            if shard.open_slots:
+                self._reshard = ReshardError(
+                    f"{show(shard.primary)} has the open slots {show_ranges(shard.open_slots)}"
+                )
+            elif shard.slots and self.primaries and shard.slots not in self.primaries:
+                self._reshard = ReshardError(f"the slots of {show(shard.primary)} have changed")
+        if self._reshard is not None:
+            return
+        if sum(len(shard.slots) for shard in layout.shards) + len(layout.uncovered) > len(ALL_SLOTS):
+            raise UnreachableError("two primaries claim the same slots")
+        if self.primaries or not layout.uncovered:
+            self.primaries = self.primaries | found
+        if layout.uncovered:
+            raise UnreachableError(layout.describe_uncovered())
+
+    def _read_servers(self) -> None:
+        known = [*self.node_ids]
+        primaries: dict[str, Address] = {}
+        for address in known:  # The list grows, so that the replicas of replicas are found too.
+            with suppress(UnreachableError):
+                fields = info(self._nodes.client(address), "server", "replication")
+                related = listed_replicas(self._nodes.client(address))
+                if fields["role"] == "master":
+                    primaries.setdefault(fields["run_id"], address)
+                elif not self.primaries and not primaries:
+                    raise AdminError(
+                        f"the source is a replica; import its primary, {show(primary_of(fields))}"
+                    )
+                known += [each for each in related if each not in known]
+        self.node_ids = dict.fromkeys(known, "")
+        if len(primaries) != 1:
+            raise UnreachableError(
+                f"{len(primaries)} of the servers {', '.join(map(show, known))} are primaries"
+            )
+        self.primaries = {ALL_SLOTS: primaries.popitem()[1]}
+
+    def read(self) -> dict[frozenset[int], dict[str, str]]:
+        """Returns the INFO of each primary, in which the numbers of keys belong to the replication offset."""
+        found = {}
+        with self.blamed():
+            for slots, address in self.primaries.items():
+                found[slots] = fields = info(
+                    self.clients[address], "server", "replication", "keyspace", "persistence"
+                )
+                if fields["role"] != "master" or fields["loading"] != "0":
+                    raise UnreachableError(f"{show(address)} is not a serving primary")
+                _require_data(address, self._last_read.get(slots, fields), fields)
+        self._last_read = found
+        return found
+
+    def reachable(self, *sections: str) -> Iterator[tuple[Address, dict[str, str]]]:
+        """Yields the nodes that answer, with their INFO."""
+        for address in self.node_ids:
+            with suppress(SourceUnavailableError):
+                with self.blamed():
+                    fields = info(self.clients[address], *sections)
+                yield address, fields
+
+    def require_same_primaries(
+        self, expected: dict[frozenset[int], Address], addresses: list[Address]
+    ) -> None:
+        """Asks these nodes too, because a replica that has just won an election knows that first."""
+        self.refresh()
+        with self.blamed():
+            replicas = set(addresses) - self._listed_primaries if self.is_cluster else ()
+            is_promoted = any(
+                info(self.clients[each], "replication")["role"] == "master" for each in replicas
+            )
+        if is_promoted or self.primaries != expected:
+            raise SourceUnavailableError("the source has failed over")
+
+    def libraries(self) -> functions.Libraries:
+        """Returns the function libraries of all shards together."""
+        found: functions.Libraries = {}
+        with self.blamed():
+            for client in self.primary_clients:
+                for name, code in functions.installed(client).items():
+                    if found.setdefault(name, code) != code:
+                        # A new version reaches the shards one by one, so this may pass.
+                        raise UnreachableError(f"its shards have different versions of the library '{name}'")
+        return found
+
+
+def _require_data(address: Address, before: dict[str, str], now: dict[str, str]) -> None:
+    """Keeps a shard that has lost its data from replacing the target's copy, which may be the only one."""
+    is_continued = before["run_id"] == now["run_id"] or before["master_replid"] == now["master_replid2"]
+    if not is_continued and 2 * key_count(now) < key_count(before):
+        raise AdminError(
+            f"{show(address)} has restarted with only {key_count(now):,} of its {key_count(before):,} keys"
+        )

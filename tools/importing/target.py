@@ -1,0 +1,85 @@
+"""The cluster that an import fills: finds its shards, and checks that it is ready."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from starling.tools.admin.client import AdminError, Client, config, info, key_count, show
+from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration import retry
+from starling.tools.admin.nodes.preflight import require_commands
+from starling.tools.backup import functions
+from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
+from starling.tools.output import say
+
+COPYING, COMPLETE = "copying", "complete"
+_ATTEMPTS = 5
+_COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
+
+
+class ImportTarget:
+    """Raises AdminError unless `nodes` is a Starling cluster."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self.nodes = nodes
+        entry = nodes.client(nodes.entry)
+        if not nodes.is_cluster and (wrong_port := hidden_cluster(entry) or sentinel_port(entry)):
+            raise AdminError(wrong_port)
+        if not nodes.is_cluster or "starling_version" not in info(entry, "server"):
+            raise AdminError(
+                f"{show(nodes.entry)} is not the cluster port of a sharded or unsharded Starling cluster. "
+                "Use `starling backup` and `starling restore` for other targets"
+            )
+        unsharded = config(entry, "cluster-unsharded")
+        self.is_sharded = unsharded == "no" if unsharded else self.shards()[0].slots != ALL_SLOTS
+
+    def shards(self) -> list[Shard]:
+        """Waits until each slot has one primary, and returns the shards in slot order."""
+        found: list[Shard] = []
+
+        def missing() -> str:
+            try:
+                layout = self.nodes.layout()
+            except AdminError as error:
+                if not retry.is_transient(error):
+                    raise
+                return str(error)
+            found[:] = layout.serving
+            if layout.uncovered:
+                return layout.describe_uncovered()
+            is_disjoint = sum(len(each.slots) for each in found) == len(ALL_SLOTS)
+            return "" if is_disjoint else "two primaries claim the same slots"
+
+        wait_until("the target", missing, retry.RETRY_S, say)
+        return found
+
+    def primaries(self) -> list[Client]:
+        return [self.nodes.client(shard.primary) for shard in self.shards()]
+
+    def check_commands(self, *more: str) -> None:
+        for primary in self.primaries():
+            require_commands(primary, [*_COMMANDS, *more])
+
+    def require_empty(self) -> None:
+        """Raises AdminError if a shard has data that does not belong to an unfinished import."""
+        for primary in self.primaries():
+            fields = info(primary)
+            if "import_stage" not in fields and (key_count(fields) or functions.installed(primary)):
+                what = counted(key_count(fields), "key") if key_count(fields) else "function libraries"
+                raise AdminError(f"the target is not empty: {show(primary.address)} has {what}")
+
+
+def despite_failovers(attempt: Callable[[], None]) -> None:
+    """Repeats an attempt after a failure of the target. A successor may lack any part of the last commands,
+    which cannot be sent twice, so each attempt copies everything again.
+    """
+    for attempts_left in reversed(range(_ATTEMPTS)):
+        try:
+            attempt()
+            return
+        except AdminError as error:
+            if not attempts_left or not retry.is_transient(error):
+                raise
+            say(f"Trying again, because the target has failed: {error}")

@@ -1,0 +1,171 @@
+"""Closes the source for writes with a `min-replicas-to-write` that no primary can meet.
+
+Unlike CLIENT PAUSE, the limit does not expire, can be saved, and holds on a replica that is promoted.
+
+The tool keeps no state, so the number carries it: its last four digits are the earlier limit, and the others
+are a *tag* that is derived from the target. A later run thus knows whether the source was closed for its own
+target, and never reopens one whose writes go to another cluster.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+
+from starling.tools.admin.client import Address, AdminError, Client, ServerError, as_dict, show
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.settings.state import read_shared_status
+from starling.tools.importing.source import SourceUnavailableError
+from starling.tools.importing.source_shards import SourceShards
+from starling.tools.output import say
+
+LIMIT, MAX_LAG = "min-replicas-to-write", "min-replicas-max-lag"
+_TAG_UNIT = 10_000
+_TAGS = 200_000
+"""With this many, the limit fits into the 31 bits that Redis allows."""
+_UNMET = 1000
+"""An earlier limit from this value up was itself meant to stop writes."""
+_SHARE_S = 30.0
+
+
+class WriteLimit:
+    """`shard_ids` are those of the target. `may_be_closed` is true if any node may have our limit."""
+
+    def __init__(self, source: SourceShards, shard_ids: Sequence[bytes]) -> None:
+        self._source = source
+        # Any shard's tag counts, because slots may have moved since the target was opened.
+        self._tags = [1 + zlib.crc32(each) % _TAGS for each in shard_ids]
+        self._unsaved: set[Address] = set()
+        with source.blamed():
+            first = source.primary_clients[0]
+            self._is_shared = source.is_managed and not read_shared_status(first).unavailable
+            earlier = self._earlier(_read(first)[0])
+            self.may_be_closed = any(self._has(address) for address, _ in source.reachable("server"))
+        self._reopened = earlier if earlier < _UNMET else 0
+
+    def _earlier(self, limit: int) -> int:
+        return limit % _TAG_UNIT if limit // _TAG_UNIT in self._tags else limit
+
+    def _closed(self, limit: int) -> int:
+        return self._tags[0] * _TAG_UNIT + min(self._earlier(limit), _TAG_UNIT - 1)
+
+    def _has(self, address: Address) -> bool:
+        with self._source.blamed():
+            return _read(self._source.clients[address])[0] // _TAG_UNIT in self._tags
+
+    def is_closed(self) -> bool:
+        """Returns whether all primaries are closed for this target."""
+        return all(map(self._has, self._source.primaries.values()))
+
+    def needed_nodes(self) -> list[Address]:
+        """Returns the nodes to close, primaries last. A shared limit reaches the others by itself."""
+        primaries = [*self._source.primaries.values()]
+        others = [] if self._is_shared else [each for each in self._source.node_ids if each not in primaries]
+        return others + primaries
+
+    def obstacle(self) -> str:
+        """Names a node that cannot be closed now. It could return later, be promoted and accept writes."""
+        for address in self.needed_nodes():
+            try:
+                self._has(address)
+            except SourceUnavailableError:
+                node_id = self._source.node_ids.get(address)
+                entry = show(self._source.primary_clients[0].address)
+                remedy = (
+                    f"run `starling call {entry} CLUSTER FORGET {node_id}`"
+                    if node_id
+                    else "start the import again"
+                )
+                return (
+                    f"{show(address)} is unreachable, so its writes cannot be stopped. "
+                    f"Start it, or if it is gone for good, {remedy}"
+                )
+        return ""
+
+    def warn_of_missing_files(self) -> None:
+        for address, fields in () if self._is_shared else self._source.reachable("server"):
+            if not fields.get("config_file"):
+                self._cannot_save(address, "it has no config file")
+
+    def try_saving(self) -> bool:
+        """Only a CONFIG REWRITE shows whether a file is writable. Returns False if one is not."""
+        known = len(self._unsaved)
+        for address in () if self._is_shared else self.needed_nodes():
+            with suppress(SourceUnavailableError), self._source.blamed():
+                [reply] = self._source.clients[address].pipeline([("CONFIG", "REWRITE")])
+                if isinstance(reply, ServerError) and reply.code != "BUSY":
+                    self._cannot_save(address, reply.reply)
+        return len(self._unsaved) == known
+
+    def _cannot_save(self, address: Address, reason: str) -> None:
+        if address not in self._unsaved:
+            self._unsaved.add(address)
+            say(
+                f"warning: {show(address)} cannot save its configuration ({reason}), "
+                "so it will accept writes again if it restarts"
+            )
+
+    def close_replicas(self, *, where_reachable: bool = False) -> None:
+        """Comes before close(), and no client notices it."""
+        self.may_be_closed = True
+        for address in self.needed_nodes()[: -len(self._source.primaries)]:
+            try:
+                self._change([address], self._closed)
+            except SourceUnavailableError:
+                if not where_reachable:
+                    raise
+
+    def close(self) -> None:
+        self.may_be_closed = True
+        self._change(self._source.primaries.values(), self._closed)
+
+    def require_closed(self) -> None:
+        for address in self.needed_nodes():
+            if not self._has(address):
+                raise SourceUnavailableError(f"{show(address)} has restarted or joined during the switch")
+
+    def reopen(self) -> None:
+        """Reopens the nodes that answer. The target must be unable to open."""
+        is_whole = True
+        for address in reversed(self.needed_nodes()):
+            try:
+                if self._has(address):
+                    self._change([address], self._earlier)
+            except AdminError:
+                is_whole = False
+        self.may_be_closed = not is_whole
+
+    def reopen_commands(self) -> list[str]:
+        source = self._source
+        addresses = [source.primary_clients[0].address] if source.is_cluster else source.node_ids
+        save = "" if self._is_shared else " --save"
+        return [f"starling config set {show(each)} {LIMIT} {self._reopened}{save}" for each in addresses]
+
+    def _change(self, addresses: Iterable[Address], new_limit: Callable[[int], int]) -> None:
+        clients = [self._source.clients[each] for each in addresses]
+        with self._source.blamed():
+            for client in clients:
+                limit, max_lag_s = _read(client)
+                change = "CONFIG", "SET", LIMIT, new_limit(limit), MAX_LAG, max_lag_s or 10
+                if self._is_shared:
+                    client.call("CLUSTER", "SHARED", *change, timeout_s=_SHARE_S)
+                    self._await_shared(new_limit(limit))
+                    return
+                client.call(*change)
+                if client.address not in self._unsaved:
+                    client.call("CONFIG", "REWRITE")
+
+    def _await_shared(self, limit: int) -> None:
+        def missing() -> str:
+            lacking = (each for each in self._source.primary_clients if _read(each)[0] != limit)
+            return ", ".join(show(each.address) for each in lacking)
+
+        wait_until(f"the source to apply {LIMIT}", missing, _SHARE_S, say)
+
+
+def _read(client: Client) -> tuple[int, int]:
+    """Returns the limit that is in force, and the greatest lag. A lag of 0 turns the limit off."""
+    values = as_dict(client.call("CONFIG", "GET", LIMIT, MAX_LAG))
+    max_lag_s = int(values[MAX_LAG.encode()])
+    return int(values[LIMIT.encode()]) if max_lag_s else 0, max_lag_s
