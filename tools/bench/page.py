@@ -10,8 +10,11 @@ from pathlib import Path
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import plot, records
+from starling.tools.bench.labels import label
+from starling.tools.bench.markdown import comparison
 from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
-from starling.tools.bench.table import Cells
+from starling.tools.bench.sections import PUBLISHED, SECTIONS
+from starling.tools.bench.workloads import overview, sections
 from starling.tools.bench.write_acks import ASYNC_TITLE, TITLE
 
 MARKERS = {
@@ -24,7 +27,7 @@ MARKERS = {
 _WORST = 8
 _MAIN_ROW = re.compile(rf"[GS]ET(, pipeline 16|, .*: p\d+)?|({TITLE}|{ASYNC_TITLE}).*")
 """The rows that the page shows whatever their ratio: throughput, latency and the cost of write acks."""
-_DEPLOYED_ROW = re.compile(r"deployed:(async|acks):set:\d+:(rate|primary-cpu)")
+_WHOLE_SECTIONS = {SECTIONS[name].title for name in PUBLISHED}
 
 
 def require(page: Path, suite: str) -> None:
@@ -45,7 +48,7 @@ def _split(page: Path, suite: str) -> tuple[str, str, str]:
     return before, found, after
 
 
-def merged(
+def _merged(
     page: Path, suite: str, machine: str, new: Sequence[Record], titles: Sequence[str]
 ) -> list[Record]:
     """Returns the new rows and those of the suite's other sections, in the order of the sections' `titles`.
@@ -60,25 +63,28 @@ def merged(
 
 def write_section(page: Path, machine: str, new: Sequence[Record], titles: Sequence[str]) -> None:
     """Replaces one section of the benchmark."""
-    rows = merged(page, BENCHMARK, machine, new, titles)
-    main = [each for each in rows if _MAIN_ROW.fullmatch(each.row) and not each.outdated]
-    others = [each for each in rows if each not in main]
-    parts = [f"{machine}.", _rows(main, "throughput and latency"), _worst_rows(others, _WORST)]
+    rows = _merged(page, BENCHMARK, machine, new, titles)
+    current = [each for each in rows if each.starling and not each.outdated]
+    main = [each for each in current if each.section in _WHOLE_SECTIONS or _MAIN_ROW.fullmatch(each.row)]
+    worst = records.worst_first(each for each in current if each not in main)[:_WORST]
+    parts = [f"{machine}."]
+    parts += [comparison(title, [each for each in main if each.section == title]) for title in titles]
+    parts.append(comparison("Worst of the other cases", worst, lambda of: f"*{of.section}.* {label(of)}"))
     parts += [f"{each.section} ended early: {each.row}" for each in rows if not each.starling]
     _write(page, BENCHMARK, rows, parts)
 
 
-def write_workloads(page: Path, machine: str, rows: Sequence[Record], summary: Sequence[Cells]) -> None:
-    """Replaces all results of the workloads. `summary` has the title and value of each headline figure."""
-    parts = [machine, _table([("summary", "result"), *summary])]
-    parts.append(_rows([each for each in rows if _DEPLOYED_ROW.fullmatch(each.row)], "as deployed"))
-    memory = [each for each in rows if each.unit == "bytes"]
-    requests = [each for each in rows if each.unit == "us" and not each.row.startswith("library:")]
-    parts += [_worst_rows(requests, _WORST, "slowest requests"), _worst_rows(memory, 3, "largest shapes")]
-    parts.append(_rows([each for each in rows if each.row.endswith(":longest")], "longest waits"))
-    if failed := [each.row for each in rows if not each.starling]:
-        parts.append(f"Not counted, because Starling failed: {', '.join(failed)}.")
-    _write(page, WORKLOADS, rows, parts)
+def write_workloads(page: Path, machine: str, new: Sequence[Record]) -> None:
+    """Replaces some sections of the workloads, and drops the rows that no section measures any longer."""
+    titles = [each.title for each in sections.WORKLOADS.values()]
+    rows = _without_removed(_merged(page, WORKLOADS, machine, new, titles))
+    _write(page, WORKLOADS, rows, [machine, *overview.paragraphs(rows)])
+
+
+def _without_removed(rows: Sequence[Record]) -> list[Record]:
+    """Drops unknown workload rows. The other suite's titles are known only once their section has run."""
+    known = {row_id for ids in sections.row_ids().values() for row_id in ids}
+    return [each for each in rows if each.suite != WORKLOADS or each.row in known]
 
 
 def draw(page: Path) -> None:
@@ -89,7 +95,7 @@ def draw(page: Path) -> None:
 def _write(page: Path, suite: str, rows: Sequence[Record], parts: Sequence[str]) -> None:
     before, _, after = _split(page, suite)
     path, svg = page.with_suffix(".csv"), page.with_suffix(".svg")
-    both = [*(each for each in records.read(path) if each.suite != suite), *rows]
+    both = [*_without_removed([each for each in records.read(path) if each.suite != suite]), *rows]
     records.write(path, sorted(both, key=lambda each: each.suite != WORKLOADS))
     # The suites share the CSV file and the plot, which the page may already show elsewhere.
     links = [f"![The ratio of each row]({svg.name})", f"All rows: [{path.name}]({path.name})."]
@@ -99,19 +105,3 @@ def _write(page: Path, suite: str, rows: Sequence[Record], parts: Sequence[str])
     begin, end = MARKERS[suite]
     text = "\n\n".join(filter(None, (*parts, *missing)))
     page.write_text(f"{before}{begin}\n{text}\n{end}{after}")
-
-
-def _worst_rows(rows: Sequence[Record], count: int, title: str = "worst rows") -> str:
-    return _rows(records.worst_first(rows)[:count], title)
-
-
-def _rows(rows: Sequence[Record], title: str) -> str:
-    lines = [(title, "unit", "Starling", "Redis", "Valkey", "ratio")]
-    lines += [(each.row, each.unit, each.starling, each.redis, each.valkey, each.ratio) for each in rows]
-    filled = [column for column in zip(*lines, strict=True) if any(column[1:])]
-    return _table(list(zip(*filled, strict=True))) if rows else ""
-
-
-def _table(lines: Sequence[Cells]) -> str:
-    header, *rows = (f"| {' | '.join(each)} |" for each in lines)
-    return "\n".join((header, "|---|" + "--:|" * (len(lines[0]) - 1), *rows))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from starling.tools.bench.labels import label
 from starling.tools.bench.records import Record, worst_first
 
 _INCHES_PER_LINE, _WIDTH_INCHES = 0.5, 10.0
@@ -34,7 +35,7 @@ def save(path: Path, records: Sequence[Record]) -> None:
         axes.set_xscale("log")
         axes.set_xticks(_TICKS, [str(tick) for tick in _TICKS])
         axes.minorticks_off()
-        labels = [f"{title}\nworst: {rows[0].row}" for title, rows in sections.items()]
+        labels = [f"{title}\nworst: {label(rows[0])}" for title, rows in sections.items()]
         axes.set_yticks(range(len(labels)), labels)
         axes.set_ylim(len(sections) - 0.5, -0.6)
         axes.tick_params(axis="y", length=0)

@@ -40,7 +40,7 @@ from starling.tools.bench.write_acks import run_write_acks
 @dataclass(frozen=True)
 class Section:
     """A group of related benchmarks: its title in the results table, the function that runs it, and its time
-    limit. An optional one runs only if `--only` names it.
+    limit. An optional one runs only if `--only` names it, or if `--write` needs it.
     """
 
     title: str
@@ -83,3 +83,5 @@ SECTIONS = {
     "hangs": Section("A hung primary among 20 nodes", run_hangs, 600, is_optional=True),
     "rebalance": Section("redis-cli's rebalance on 20 nodes", run_rebalance, 900, is_optional=True),
 }
+PUBLISHED = ("routing", "hangs", "rebalance")
+"""The optional sections that the page shows in full, and that `--write` therefore runs by default."""

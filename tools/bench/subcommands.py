@@ -19,7 +19,7 @@ from starling.tools.bench.json_output import row_json
 from starling.tools.bench.records import BENCHMARK, Record, record
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.run import machine, run
-from starling.tools.bench.sections import SECTIONS, Section
+from starling.tools.bench.sections import PUBLISHED, SECTIONS, Section
 from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_server
 from starling.tools.bench.workloads.peers import newest_peers
 from starling.tools.bench.workloads.run import default_plan, run_workloads, sections_with
@@ -120,14 +120,15 @@ Page = Annotated[
 ]
 
 
-def _names(text: str, *, workloads: bool) -> list[str]:
+def _names(text: str, *, workloads: bool, for_page: bool) -> list[str]:
     """Parses --only, and returns the names of the selected benchmark groups in the order in which they
     run.
     """
     if not text and workloads:
         return [name for name in WORKLOADS if name != OPTIONAL]
     if not text:
-        return [name for name, section in SECTIONS.items() if not section.is_optional]
+        extra = PUBLISHED if for_page else ()
+        return [name for name, section in SECTIONS.items() if not section.is_optional or name in extra]
     wanted = [name.strip() for name in text.split(",")]
     known = [*([] if workloads else SECTIONS), *WORKLOADS]
     unknown = [name for name in wanted if name not in known]
@@ -166,7 +167,8 @@ def bench(
     better of Redis and Valkey.
     """
     patterns = [pattern.strip().lower() for pattern in rows.split(",")] if rows else []
-    names = _names(only, workloads=workloads or bool(rows))
+    for_page = write is not None and not quick
+    names = _names(only, workloads=workloads or bool(rows), for_page=for_page)
     if patterns:
         names = sections_with(patterns, names if only else list(WORKLOADS))
     names = [name for name in names if keys != 0 or name not in _SIZED_BY_KEYS]
@@ -189,8 +191,8 @@ def bench(
         programs = [STARLING, *others, *pure_python]
         plan = Plan(programs, 1, 0.1, 30_000) if quick else Plan(programs, 5, 0.3, 1_000_000)
         share = (_QUICK if quick else 1) * (_WITH_PURE_PYTHON if pure_python else 1) * len(others)
-        # The time limits suit the default sizes, and would cut short a larger run that the user asked for.
-        if requests or (keys or 0) > plan.keys or (rounds or 0) > plan.rounds:
+        # The time limits would leave rows off the page, or cut short a larger run that the user asked for.
+        if for_page or requests or (keys or 0) > plan.keys or (rounds or 0) > plan.rounds:
             share = math.inf
         found = _run_sections(names, _sized(plan, rounds, requests, keys), share, report, write)
     if as_json:

@@ -10,12 +10,13 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench import records
 from starling.tools.bench.page import MARKERS, require, write_section, write_workloads
 from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
+from starling.tools.bench.sections import SECTIONS
 from starling.tools.bench.table import fields
 
 TITLES = ["Requests", "Scripts"]
 SET = Record(BENCHMARK, "Requests", "SET, pipelined", "/s", "3000", "2000", ratio="1.50")
 EVAL = Record(BENCHMARK, "Scripts", "EVAL", "us CPU", "2.00", "1.00", ratio="0.50")
-GET = Record(WORKLOADS, "CPU time", "get", "us", "1.00", "2.00", "3.00", "2.00")
+GET = Record(WORKLOADS, "CPU time per request", "get:small", "us", "1.00", "2.00", "3.00", "2.00")
 
 
 @pytest.fixture
@@ -36,13 +37,14 @@ def test_figures_are_stored_as_numbers_with_one_unit() -> None:
 
 def test_separate_runs_are_merged_in_order(page: Path) -> None:
     write_section(page, "2 cores", [EVAL], TITLES)
-    write_workloads(page, "2 cores.", [GET], [("speed", "2.00")])
+    write_workloads(page, "2 cores.", [GET])
     for _ in range(2):
         write_section(page, "2 cores", [SET], TITLES)
     assert stored(page) == [GET, SET, EVAL]
     text = page.read_text()
     assert text.startswith("# Speed\n") and text.endswith("More.\n")
-    assert text.index("| EVAL | us CPU | 2.00 | 1.00 | 0.50 |") < text.index("| SET, pipelined |")
+    worst = text.index("| *Scripts.* EVAL | 2.00 µs of CPU time | 1.00 µs of CPU time | 0.50 |")
+    assert worst < text.index("| *Requests.* SET, pipelined | 3,000/s | 2,000/s | 1.50 |")
     assert (text.count("(page.svg)"), text.count("(page.csv)")) == (1, 1)
 
 
@@ -50,14 +52,46 @@ def test_the_page_shows_only_the_worst_rows(page: Path) -> None:
     rows = [SET._replace(row=f"row {at}", ratio=f"{at}.00") for at in range(20, 0, -1)]
     write_section(page, "2 cores", rows, TITLES)
     assert stored(page) == rows
-    shown = [line.split(" | ")[0] for line in page.read_text().splitlines() if line.startswith("| row")]
-    assert shown == [f"| row {at}" for at in range(1, 9)]
+    shown = [line.split(" | ")[0] for line in page.read_text().splitlines() if line.startswith("| *")]
+    assert shown == [f"| *Requests.* Row {at}" for at in range(1, 9)]
 
 
 def test_throughput_and_latency_are_shown_even_if_they_are_good(page: Path) -> None:
     names = ["GET", "SET, 21,523/s: p99", "SET, acknowledged by a replica, 1 client", "SET, TLS"]
     write_section(page, "2 cores", [*[EVAL] * 8, *(SET._replace(row=name) for name in names)], TITLES)
-    assert [name for name in names if f"| {name} |" in page.read_text()] == names[:3]
+    text = page.read_text()
+    assert "| GET |" in text and f"| {names[2]} |" in text and "TLS" not in text
+    assert "| SET at 21,523 requests per second: p99 latency |" in text
+
+
+@pytest.mark.parametrize("name", ["routing", "hangs", "rebalance"])
+def test_a_cluster_section_has_a_table_of_its_own_with_every_row(page: Path, name: str) -> None:
+    title = SECTIONS[name].title
+    rows = [SET._replace(section=title, row=row) for row in ("GET", "Other")]
+    write_section(page, "2 cores", [SET._replace(row="GET"), *[EVAL] * 8, *rows], [*TITLES, title])
+    (table,) = [each for each in page.read_text().split("\n\n") if each.startswith(f"| {title} |")]
+    assert table.splitlines()[2:] == [f"| {each.row} | 3,000/s | 2,000/s | 1.50 |" for each in rows]
+
+
+def test_more_memory_and_more_cpu_time_both_give_a_ratio_below_one(page: Path) -> None:
+    rows = [
+        GET._replace(starling="4.00", ratio="0.50"),
+        Record(WORKLOADS, "Memory per item", "memory:counter", "bytes", "50", "50", "60", "1.00"),
+        Record(WORKLOADS, "Memory per item", "memory:intset-500", "bytes", "16", "5", "4", "0.25"),
+    ]
+    write_workloads(page, "2 cores.", rows)
+    text = page.read_text()
+    assert "depth 16 | 1 | 0.50 | 0.50 | GET, on strings of 16 to 300 bytes |" in text
+    assert "per string or element | 2 | 0.50 | 0.25 | Sets of 500 integers |" in text
+    assert stored(page) == rows and not [each.row for each in rows if each.row in text]
+
+
+def test_a_run_of_either_suite_drops_rows_that_no_longer_exist(page: Path) -> None:
+    write_workloads(page, "2 cores.", [GET])
+    for write in (lambda: write_workloads(page, "2 cores.", []), lambda: write_section(page, "", [], TITLES)):
+        records.write(page.with_suffix(".csv"), [GET, GET._replace(row="get:removed")])
+        write()
+        assert stored(page) == [GET]
 
 
 def test_an_outdated_row_is_off_the_page_until_it_is_measured_again(page: Path) -> None:
@@ -70,7 +104,7 @@ def test_an_outdated_row_is_off_the_page_until_it_is_measured_again(page: Path) 
 
 
 def test_another_machine_drops_only_the_results_of_its_suite(page: Path) -> None:
-    write_workloads(page, "2 cores.", [GET], [])
+    write_workloads(page, "2 cores.", [GET])
     write_section(page, "2 cores", [EVAL], TITLES)
     write_section(page, "4 cores", [SET], TITLES)
     assert stored(page) == [GET, SET]

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Generator
+from dataclasses import replace
 from pathlib import Path
 
 import psutil
@@ -89,11 +90,33 @@ def test_a_page_gets_a_summary_the_rows_and_a_plot(tmp_path: Path, starling) -> 
     page.write_text("\n".join(MARKERS["benchmark"]))
     starling("bench", "--write", page)
     text = page.read_text()
-    assert text.count("| PING | /s | 50.0 | 100 | 0.50 |") == 3
+    assert text.count(" PING | 50.0/s | 100/s | 0.50 |") == 3
     assert "Not ended early: no luck today" in text
     assert "benchmark,Last,PING,/s,50.0,100,,0.50," in (tmp_path / "page.csv").read_text()
     assert "page.svg" in text
     assert "<svg" in (tmp_path / "page.svg").read_text()
+
+
+def test_a_full_run_for_a_page_has_the_cluster_sections_and_no_time_limit(
+    tmp_path: Path, starling, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    deadlines_s = []
+
+    def record(plan: Plan) -> Generator[Row, None, None]:
+        deadlines_s.append(plan.deadline_s)
+        yield from one_row(plan)
+
+    def measured(*args: object) -> list[str]:
+        return list(json.loads(starling("bench", "--json", *args).out)["sections"])
+
+    names = ["requests", "routing", "hangs", "rebalance", "outages"]
+    found = {name: replace(subcommands.SECTIONS[name], run=record) for name in names}
+    monkeypatch.setattr(subcommands, "SECTIONS", found)
+    page = tmp_path / "page.md"
+    page.write_text("\n".join(MARKERS["benchmark"]))
+    assert measured("--write", page) == names[:-1]
+    assert set(deadlines_s) == {math.inf}
+    assert measured() == measured("--quick", "--write", page) == ["requests"]
 
 
 @pytest.mark.usefixtures("sections")
@@ -106,7 +129,7 @@ def test_peers_are_both_recorded_and_the_better_counts(
     page.write_text("\n".join(MARKERS["benchmark"]))
     assert main(["bench", "--peers", "--only", "lucky", "--write", str(page)]) == 0
     assert "redis-server 9.1, valkey-server 9.1" in page.read_text()
-    assert "| PING | /s | 50.0 | 100 | 150 | 0.33 |" in page.read_text()
+    assert " PING | 50.0/s | 100/s | 150/s | 0.33 |" in page.read_text()
 
 
 @pytest.mark.usefixtures("sections")

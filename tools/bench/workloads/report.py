@@ -160,14 +160,18 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         )
 
 
-def _command_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
-    # Each command counts once, however many rows it has.
+def command_mean(ratios: Mapping[str, float]) -> float:
+    """Returns the geometric mean in which each command counts once, however many rows it has."""
     commands: dict[str, list[float]] = {}
     for row, ratio in ratios.items():
         commands.setdefault(row.partition(":")[0], []).append(ratio)
-    if commands:
+    return geometric_mean(map(geometric_mean, commands.values()))
+
+
+def _command_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
+    if commands := {row.partition(":")[0] for row in ratios}:
         title = f"speed, geometric mean of {len(commands)} commands in {len(ratios)} rows"
-        yield Headline("commands-mean", title, geometric_mean(map(geometric_mean, commands.values())), 0.9)
+        yield Headline("commands-mean", title, command_mean(ratios), 0.9)
     if others := [row for row in ratios if row not in _ADMIN_TARGETS]:
         worst = min(others, key=ratios.__getitem__)
         yield Headline("commands-worst", "speed, slowest data command", ratios[worst], 0.5, row=worst)

@@ -14,7 +14,7 @@ import typer
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import page, records, table
 from starling.tools.bench.json_output import row_json
-from starling.tools.bench.results import Plan, Row, matches, row_of
+from starling.tools.bench.results import Plan, Row, matches
 from starling.tools.bench.run import BUILD, run, system
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING, Program
 from starling.tools.bench.workloads import report
@@ -104,23 +104,13 @@ def _write(
         for name, section in results.items()
         for row in section
     ]
-    rows = page.merged(path, records.WORKLOADS, machine, rows, [each.title for each in WORKLOADS.values()])
-    stored = {
-        name: [_as_row(each) for each in rows if each.section == section.title and not each.outdated]
-        for name, section in WORKLOADS.items()
-    }
-    page.write_workloads(path, machine, rows, [each.cells()[:2] for each in report.headlines(stored)])
+    page.write_workloads(path, machine, rows)
     try:
         require_matplotlib()
     except AdminError as error:
         say(f"The plot was not updated, because {error}")
     else:
         page.draw(path)
-
-
-def _as_row(record: records.Record) -> Row:
-    figures = {name: getattr(record, field) for name, field in _FIELDS.items()}
-    return row_of(record.row, record.unit, {name: float(text) for name, text in figures.items() if text})
 
 
 def _command(text: str) -> tuple[str, ...]:

@@ -69,7 +69,7 @@ def test_bad_arguments_are_explained(args: str, message: str, starling) -> None:
 
 def one_row(plan: Plan) -> Generator[Row, None, None]:
     readings = {program.name: Reading("any", 2.0 * at, " us") for at, program in enumerate(plan.programs, 1)}
-    yield Row("any", " us", [readings], "any")
+    yield Row("any", " us", [readings], "ping")
 
 
 def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -80,8 +80,8 @@ def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.
     assert main(["bench", "--workloads", "--write", str(page)]) == 0
     text = page.read_text()
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
-    assert "| any | us | 2.00 | 4.00 | 2.00 |" in text and "data command (any) | 2.00 |\n" in text
-    assert page.with_suffix(".csv").read_text().count(",any,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 1
+    assert "| PING | 2.00 µs | 4.00 µs | 2.00 |" in text and "| 1 | 2.00 | 2.00 | PING |\n" in text
+    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 1
     assert main(["bench", "--only", "waits", "--write", str(page)]) == 0
     assert page.read_text() == text
     page.with_suffix(".svg").unlink()
