@@ -8,6 +8,7 @@ from starling.tools.admin.health.diagnosis import diagnose
 from starling.tools.admin.health.findings import Severity
 from starling.tools.admin.health.nodes import ACCESS_DENIED, NO_ANSWER
 from starling.tools.admin.health.reading import read_report
+from starling.tools.admin.health.reports import ClusterReport
 from starling.tools.admin.health.slots import SLOTS_UNSERVED
 
 
@@ -36,4 +37,10 @@ class Faults:
         if is_forwarded or now_s - max(since_s.values(), default=now_s) > 2 * report.best.node_timeout_s:
             ignored |= {NO_ANSWER, SLOTS_UNSERVED}
         found = (each for each in diagnose(report) if each.severity >= Severity.ERROR)
-        return next((each.text for each in found if each.kind not in ignored), "")
+        return next((each.text for each in found if each.kind not in ignored), "") or _not_serving(report)
+
+
+def _not_serving(report: ClusterReport) -> str:
+    """A primary refuses clients for a moment after a restart or a partition, which is no finding."""
+    down = (each for each in report.owners if report.of(each).fields.get("cluster_state") == "fail")
+    return next((f"waiting for {each.name} to serve clients" for each in down), "")

@@ -1,9 +1,9 @@
-"""`starling status --wait` must end although the tool cannot ask every member."""
+"""`starling status --wait` ends once the cluster works, even if the tool cannot ask every member."""
 
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
-from tests.support.managed import stable_cluster
+from tests.support.managed import coordinator_of, stable_cluster
 from tests.tools.admin.autopilot.test_subcommands import FIRST
 
 pytestmark = pytest.mark.slow
@@ -28,3 +28,12 @@ def test_as_a_user_who_may_only_read_the_status(starling):
     cluster = stable_cluster(3)
     starling(cluster, f"call {FIRST} ACL SETUSER ci on >p +cluster|autopilot", code=0)
     starling(cluster, f"status {FIRST} --wait --timeout 1 --user ci --password p", code=0)
+
+
+def test_it_waits_until_a_restarted_primary_serves_clients(starling):
+    cluster = stable_cluster(3)
+    restarted = next(host for host in cluster.hosts[1:] if host is not coordinator_of(cluster))
+    restarted.crash()
+    restarted.start()
+    starling(cluster, f"status {FIRST} --wait --timeout 20", code=0)
+    assert cluster.is_ok(restarted)
