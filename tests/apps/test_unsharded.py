@@ -18,6 +18,7 @@ import pytest
 
 from starling.testing import Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
+from tests.apps.snippets import snippet
 from tests.apps.test_apps import PROGRAMS, javascript_environment, run_javascript
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.peers import peer_program
@@ -83,20 +84,24 @@ def python_environment(packages):
 class Application(ExitStack):
     """A producer and a worker of one library, which run in `folder`."""
 
-    def __init__(self, name, url, folder):
+    def __init__(self, name, url, folder, *, sharded=False):
         super().__init__()
         self.library, self._folder = LIBRARIES[name], folder
         self.exits = 0
         worker = self.library.worker.format(url=url).split()
+        code = snippet(name, sharded=sharded)
         if self.library.packages:
+            (folder / "snippet.py").write_text(code)
             self._environment = python_environment(self.library.packages.split())
+            self._environment["PYTHONPATH"] += f":{folder}"
             self._producer_command = [sys.executable, FOLDER / f"{name}_jobs.py"]
             self._worker_command = worker and [sys.executable, "-m", *worker]
         else:
+            (folder / "snippet.cjs").write_text(f"{code}module.exports = options;")
             self._environment = javascript_environment()
             self._producer_command = ["node", FOLDER / f"{name}_jobs.cjs"]
             self._worker_command = [*self._producer_command, *worker]
-        self._environment["APP_URL"] = url
+        self._environment["REDIS_URL"] = url
         self._producer = self._worker = None
         (folder / "finished").touch()
 
@@ -119,11 +124,16 @@ class Application(ExitStack):
     def start_worker(self):
         self._worker = self._worker_command and self._start(self._worker_command, "worker")
 
-    def ask(self, *arguments):
-        """Sends the producer a line, and returns its answer."""
+    def send(self, *arguments):
+        """Sends the producer a line, and returns the number of its earlier answers."""
         self._producer = self._producer or self._start(self._producer_command, "producer")
         count = len(self._lines("producer.out"))
         self._producer.stdin.write(f"{' '.join(map(str, arguments))}\n".encode())
+        return count
+
+    def ask(self, *arguments):
+        """Sends the producer a line, and returns its answer."""
+        count = self.send(*arguments)
         return self.wait("the producer", lambda: self._lines("producer.out")[count:])[0]
 
     def _lines(self, name):
@@ -154,9 +164,9 @@ def _kill_group(process):
         os.killpg(process.pid, signal.SIGKILL)
 
 
-def run_across(kill, name, port, folder):
+def run_across(kill, name, url, folder, *, sharded=False):
     """Calls `kill` while the library works off a backlog, and checks that it carries on."""
-    with Application(name, f"redis://127.0.0.1:{port}/1", folder) as app:
+    with Application(name, url, folder, sharded=sharded) as app:
         try:
             app.ask(*BEFORE)
             app.start_worker()
@@ -205,10 +215,10 @@ def test_the_programs_for_a_standalone_node_run_through_a_replica(cluster, progr
 def test_jobs_finish_across_a_killed_primary(cluster, name, number, tmp_path_factory):
     primary, replicas = cluster.wait_for_roles()
     cluster.client(primary).call("FLUSHALL")
-    port = cluster.standalone_ports[replicas[number % 2]]
+    url = f"redis://127.0.0.1:{cluster.standalone_ports[replicas[number % 2]]}/1"
     try:
         log = run_across(
-            lambda: cluster.kill(primary), name, port, tmp_path_factory.mktemp(f"starling-{name}")
+            lambda: cluster.kill(primary), name, url, tmp_path_factory.mktemp(f"starling-{name}")
         )
     finally:
         if primary not in cluster.running_ports():
@@ -222,4 +232,4 @@ def test_jobs_finish_across_a_killed_primary(cluster, name, number, tmp_path_fac
 @pytest.mark.release
 def test_jobs_finish_across_a_restarted_redis(name, number, tmp_path_factory):
     with Server(server=peer_program("redis-8.8"), appendonly=True, appendfsync="always") as server:
-        run_across(server.restart, name, server.port, tmp_path_factory.mktemp(f"redis-{name}"))
+        run_across(server.restart, name, f"{server.url}/1", tmp_path_factory.mktemp(f"redis-{name}"))

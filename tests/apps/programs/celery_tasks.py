@@ -1,5 +1,5 @@
 """Exercises Celery's tasks, chains, chords, retries, countdowns and revocation. The server's port is the
-first argument.
+first argument, or `snippet` to take the app from the module of that name.
 """
 
 import os
@@ -11,9 +11,13 @@ from celery import Celery, chain, chord
 from celery.exceptions import TaskRevokedError
 
 port = os.environ.setdefault("STARLING_APP_PORT", sys.argv[1])
-url = f"redis://127.0.0.1:{port}/0"
-app = Celery("celery_tasks", broker=url, backend=url)
-app.conf.update(broker_connection_retry_on_startup=True)
+if port == "snippet":
+    from snippet import app
+
+    app.main = "celery_tasks"
+else:
+    url = f"redis://127.0.0.1:{port}/0"
+    app = Celery("celery_tasks", broker=url, backend=url, broker_connection_retry_on_startup=True)
 WORKER = ("worker", "--pool", "threads", "--concurrency", "2", "--loglevel", "error")
 
 

@@ -3,8 +3,8 @@
 import asyncio
 
 import jobs
+import snippet
 from arq import create_pool
-from arq.connections import RedisSettings
 
 
 async def work(_context, number):
@@ -13,7 +13,7 @@ async def work(_context, number):
 
 class Worker:
     functions = [work]
-    redis_settings = RedisSettings.from_dsn(jobs.URL)
+    redis_settings = snippet.redis_settings
 
 
 if __name__ == "__main__":

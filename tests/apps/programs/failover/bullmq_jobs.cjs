@@ -4,7 +4,7 @@ const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 
-const options = { connection: { url: process.env.APP_URL } };
+const options = require(`${process.cwd()}/snippet.cjs`);
 
 async function work({ data: { number } }) {
   await sleep(20);

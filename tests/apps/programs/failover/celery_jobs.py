@@ -1,9 +1,8 @@
 """Celery, with Redis as its broker and result backend."""
 
 import jobs
-from celery import Celery
+from snippet import app
 
-app = Celery("celery_jobs", broker=jobs.URL, backend=jobs.URL)
 work = app.task(jobs.work)
 
 if __name__ == "__main__":

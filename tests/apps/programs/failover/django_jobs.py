@@ -3,10 +3,9 @@
 import jobs
 from django.conf import settings
 from django.core.cache import cache
+from snippet import CACHES
 
-settings.configure(
-    CACHES={"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": jobs.URL}}
-)
+settings.configure(CACHES=CACHES)
 stored = {}
 
 

@@ -2,13 +2,11 @@
 
 import dramatiq
 import jobs
-from dramatiq.brokers.redis import RedisBroker
 from dramatiq.results import Results
 from dramatiq.results.backends import RedisBackend
+from snippet import broker
 
-broker = RedisBroker(url=jobs.URL)
 broker.add_middleware(Results(backend=RedisBackend(url=jobs.URL)))
-dramatiq.set_broker(broker)
 work = dramatiq.actor(jobs.work, store_results=True)
 
 if __name__ == "__main__":

@@ -1,9 +1,8 @@
 """A huey queue."""
 
 import jobs
-from huey import RedisHuey
+from snippet import huey
 
-huey = RedisHuey(url=jobs.URL)
 work = huey.task()(jobs.work)
 
 if __name__ == "__main__":

@@ -1,11 +1,14 @@
-"""What the programs in this folder share. Each is a worker's module and, when run, a producer."""
+"""What the programs in this folder share. Each is a worker's module and, when run, a producer.
+
+They connect through the module `snippet`, which the test takes from docs/applications.md.
+"""
 
 import os
 import sys
 import time
 from pathlib import Path
 
-URL = os.environ["APP_URL"]
+URL = os.environ["REDIS_URL"]
 
 
 def work(number):
