@@ -1,0 +1,144 @@
+"""Runs the manual's procedures on emulated hosts, with the host names, ports and paths of its pages.
+
+The scripts in programs/ stand in for ssh, scp, systemctl and pip. `pytest -s` shows each step and its output.
+"""
+
+import itertools
+import os
+import re
+import shlex
+import shutil
+import signal
+import sys
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from starling.tools.up.processes import NODE_COMMAND
+from tests.support import manual
+from tests.support.process import ROOT, output_of
+from tests.support.waiting import repeating, until
+
+PROGRAMS = Path(__file__).parent / "programs"
+ADDRESSES = {name: f"10.0.0.{number}" for number, name in enumerate([*"abcdefghix", "admin"], 1)}
+ETC = {
+    "hosts": "127.0.0.1 localhost\n" + "".join(f"{ip} {name}\n" for name, ip in ADDRESSES.items()),
+    "nsswitch.conf": "hosts: files\n",
+    "passwd": "starling:x:0:0::/:\n",
+    "group": "starling:x:0:\n",
+}
+_VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-ix]:7000|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
+"""Node ids, addresses, counts, sizes and times differ between runs."""
+
+
+def _comparable(text):
+    return " ".join(_VARYING.sub("#", text).split())
+
+
+class Site(ExitStack):
+    """The hosts of one cluster, and the operator's machine."""
+
+    def __init__(self, network, config, count):
+        super().__init__()
+        self.config, self.names = config, [*ADDRESSES][:count]
+        self.acknowledged = []
+        self._network, self._hosts, self._numbers = network, {}, itertools.count()
+
+    def add_host(self, name, release=NODE_COMMAND):
+        """Adds a host on which Starling is installed."""
+        host = self._hosts[name] = self._network.host(name, f"{ADDRESSES[name]}/24")
+        (host.folder / "etc/starling").mkdir(parents=True)
+        for file, text in ETC.items():
+            (host.folder / "etc" / file).write_text(text)
+        (host.folder / "release").write_text(shlex.join(release))
+        self.disk(name).mkdir(parents=True)
+        output_of("mount", "-t", "tmpfs", "-o", "size=16m", "disk", self.disk(name))
+        self.callback(output_of, "umount", "--lazy", self.disk(name))
+        self.callback(self.kill, name)
+        return host
+
+    def deploy(self, release=NODE_COMMAND):
+        admin = self.add_host("admin")
+        (admin.folder / "deploy").symlink_to(ROOT / "deploy")
+        (admin.folder / "variables").touch()
+        for name in self.names:
+            self.add_host(name, release)
+        numbers = () if len(self.names) > 3 else (2, 4, 5, 6, 7)
+        self.follow("production.md", "Start the cluster", *numbers)
+
+    def disk(self, name):
+        return self._hosts[name].folder / "lib/starling/7000"
+
+    def log(self, name):
+        return self._hosts[name].log
+
+    def kill(self, *names):
+        """Kills all processes of these hosts."""
+        spaces = [self._hosts[name].space for name in names]
+        while pids := [pid for space in spaces for pid in output_of("ip", "netns", "pids", space).split()]:
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(int(pid), signal.SIGKILL)
+
+    def destroy(self, *names):
+        """Kills these hosts, and empties their disks."""
+        self.kill(*names)
+        for path in [path for name in names for path in self.disk(name).iterdir()]:
+            (shutil.rmtree if path.is_dir() else Path.unlink)(path)
+
+    def shell(self, commands):
+        """Runs commands in the operator's shell, which keeps its directory and variables."""
+        admin = self._hosts["admin"]
+        environment = os.environ | {
+            "PATH": f"{PROGRAMS}:{os.environ['PATH']}",
+            "SITE": str(admin.folder.parent),
+            "SITE_PREFIX": admin.space.removesuffix("admin"),
+            "SITE_PYTHON": sys.executable,
+        }
+        saved = admin.folder / "variables"
+        script = f'exec 2>&1; set -ae; . {saved}; cd "$PWD"\n{commands}\nexport -p > {saved}'
+        return output_of(PROGRAMS / "ssh", "admin", script, env=environment, input="")
+
+    def follow(self, page, title, *numbers, **variables):
+        """Runs the `sh` blocks of a section's steps, or of only some, with other values for some variables.
+
+        Each line of a step's `text` block must occur in the output, apart from what "..." leaves out.
+        """
+        steps = manual.steps(manual.section(page, title))
+        assert steps
+        for step in [steps[number] for number in numbers or steps]:
+            commands = "".join(manual.code_blocks(step, "sh")).replace("durable.conf", f"{self.config}.conf")
+            for name, value in ({"hosts": " ".join(self.names)} | variables).items():
+                commands = re.sub(rf"(?m)^{name}=.*", f'{name}="{value}"', commands)
+            output = self.shell(re.sub(r"--timeout \d+", "--timeout 120", commands))
+            print(f"$ {commands}{output}")
+            for part in re.split(r"\n|\.\.\.", "".join(manual.code_blocks(step, "text"))):
+                assert _comparable(part) in _comparable(output), f"{page}: {part}"
+
+    def call(self, name, *args, port=6379):
+        """Returns the lines of a node's reply, which are none if it is down."""
+        admin = self._hosts["admin"]
+        password = (admin.folder / "production/password").read_text().strip()
+        command = "redis-cli", "-h", ADDRESSES[name], "-p", str(port), "-a", password, *args
+        return output_of("ip", "netns", "exec", admin.space, *command, code=None).splitlines()
+
+    def write(self):
+        """Writes ten new keys through the next host, and returns whether they were acknowledged."""
+        number = next(self._numbers)
+        keys = [f"key:{number}:{each}" for each in range(10)]
+        reply = self.call(self.names[number % len(self.names)], "MSET", *sorted(2 * keys))
+        if reply == ["OK"]:
+            self.acknowledged += keys
+        return reply == ["OK"]
+
+    def missing(self):
+        """Returns the acknowledged keys that the cluster lacks."""
+        return {*self.acknowledged} - {*self.call("a", "MGET", *self.acknowledged)}
+
+    @contextmanager
+    def losing_nothing(self):
+        """Writes during the block, and then checks that the cluster is writable and has every write."""
+        until("a write", self.write)
+        with repeating(self.write, 0.1):
+            yield
+        until("a write", self.write)
+        assert not self.missing()
