@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from starling.protocol.psync import FIELD_EXPIRY_CAPABILITY
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import Client, ServerError, UnreachableError, info, show
 
@@ -52,6 +53,8 @@ class SnapshotConnection(Client):
         options = [("capa", "psync2")] if with_stream else [("rdb-only", "1")]
         if diskless:
             options.append(("capa", "eof"))
+        if name == "starling" and with_stream:
+            options.append(("capa", FIELD_EXPIRY_CAPABILITY.decode()))
         if name == "valkey":
             # Valkey 9 sends an older RDB format, without field TTLs, to a replica of unknown version.
             options.append(("version", version))

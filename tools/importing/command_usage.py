@@ -8,18 +8,22 @@ from collections.abc import Iterable, Iterator
 from starling.tools.admin.client import Client, ServerError
 from starling.tools.admin.common.units import counted
 
-_BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots")
+_BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel")
 _NEED_DATABASES = ("move", "swapdb")
 
 
 def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool) -> Iterator[str]:
-    """`servers` has the source's INFO commandstats. `gains_slots` means that only the target is sharded."""
+    """`servers` has the source's INFO replies. `gains_slots` means that only the target is sharded."""
     calls: Counter[str] = Counter()
+    replica_calls: Counter[str] = Counter()
     for fields in servers:
+        counter = calls if fields["role"] == "master" else replica_calls
         for name, value in fields.items():
             if name.startswith("cmdstat_"):
-                calls[name.removeprefix("cmdstat_")] += int(value.split(",")[0].removeprefix("calls="))
-    names = [name for name, _ in (+calls).most_common() if name not in _BETWEEN_SERVERS]
+                counter[name.removeprefix("cmdstat_")] += int(value.split(",")[0].removeprefix("calls="))
+    # A replica also counts the writes of its primary, so it adds only commands that no primary has run.
+    calls.update({name: count for name, count in replica_calls.items() if not calls[name]})
+    names = [name for name, _ in (+calls).most_common() if not name.startswith(_BETWEEN_SERVERS)]
     [described] = target.pipeline([("COMMAND", "INFO", "ping", *names)])
     if isinstance(described, ServerError):
         yield f"cannot tell which of the source's commands the target has: {described}"

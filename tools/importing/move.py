@@ -22,25 +22,22 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from starling.tools.admin.client import AdminError, config, info, key_count, show
+from starling.tools.admin.client import AdminError, info, key_count, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
-from starling.tools.admin.nodes.preflight import denials
-from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.backup.snapshot import Position
-from starling.tools.importing.command_usage import usage_warnings
+from starling.tools.importing import checks
 from starling.tools.importing.copying import Copy, timed
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import (
     Source,
     SourceUnavailableError,
-    require_none_denied,
 )
-from starling.tools.importing.source_shards import RULES, SourceShards
-from starling.tools.importing.target import COPYING, ImportTarget, despite_failovers
+from starling.tools.importing.source_shards import SourceShards
+from starling.tools.importing.target import ImportTarget, despite_failovers
 from starling.tools.importing.write_limit import WriteLimit
 from starling.tools.importing.writer import Writers
 from starling.tools.output import say
@@ -48,7 +45,6 @@ from starling.tools.output import say
 _T = TypeVar("_T")
 _SOURCE_FAILURES_MAX = 10
 _FOLLOW_S = 0.1
-_SOURCE_COMMANDS = ("CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST")
 
 
 @dataclass
@@ -93,9 +89,9 @@ class Move:
         self._source = SourceShards(self._entry.client.address, self._entry.access)
         with closing(self._source):
             self._await_source(self._source.refresh)
-            self._check_access()
-            primaries = self._target.primaries()
-            self._limit = WriteLimit(self._source, [each.call("CLUSTER", "MYSHARDID") for each in primaries])
+            checks.check_access(self._source, self._target)
+            shard_ids = [each.call("CLUSTER", "MYSHARDID") for each in self._target.primaries()]
+            self._limit = WriteLimit(self._source, shard_ids, self._options.database)
             self._prepare(confirm)
             despite_failovers(self._attempt)
         if not self._options.rehearse:
@@ -108,26 +104,14 @@ class Move:
 
     # Before the copy
 
-    def _check_access(self) -> None:
-        source, target = self._source, self._target
-        if {shard.id for shard in target.shards()} & {*source.node_ids.values()}:
-            raise AdminError("the source and the target are the same cluster")
-        target.check_commands("CLUSTER MIGRATION")
-        for address, _ in source.reachable("server"):
-            with source.blamed():
-                require_none_denied(denials(source.clients[address], _SOURCE_COMMANDS), address, RULES)
-
     def _prepare(self, confirm: Callable[[str], None]) -> None:
         source, target, limit = self._source, self._target, self._limit
         shards = [info(each) for each in target.primaries()]
-        is_busy = limit.may_be_closed or any(each.get("import_connected") == "1" for each in shards)
-        if self._options.rehearse and is_busy:
-            raise AdminError(
-                "an import into this target is running or has begun its switch; it cannot be rehearsed"
-            )
-        is_copied = self._is_copied([each.get("import_stage", "") for each in shards])
-        if not is_copied:
-            self._check_sides()
+        if self._options.rehearse:
+            checks.require_no_import(target, limit)
+        if not (is_copied := self._is_copied()):
+            self._await_source(source.libraries)
+            checks.check_sides(source, target, limit, self._options.database)
         limit.warn_of_missing_files()
         self._settings.compare(source.primary_clients[0], target.primaries()[0])
         held = sum(map(key_count, shards))
@@ -137,6 +121,8 @@ class Move:
             if held:
                 confirm(f"Rehearse{discarding}?")
             return
+        if is_copied:
+            say(f"An earlier run has copied the data. The target now has {counted(held, 'key')}.")
         if not is_copied:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
         elif self._settings.pending:
@@ -145,59 +131,16 @@ class Move:
             confirm("Continue anyway?")
         self._settings.copy_before_switch(target.shards()[0].primary, USER)
 
-    def _is_copied(self, stages: list[str]) -> bool:
-        """Returns whether only the opening of the target is left. Raises AdminError if no step is safe."""
-        is_closed = self._limit.is_closed()
-        if is_closed and COPYING not in stages:
-            return True
-        # While the source has our limit, only the end of the import leaves a shard without a stage.
-        if self._limit.may_be_closed and not all(stages):
-            flaw = "another has lost the end of its copy" if is_closed else "the source accepts writes again"
-            raise AdminError(
-                f"the import has ended on a shard of the target, but {flaw}. "
-                "See 'Choosing a side by hand' in docs/reference/import.md"
-            )
-        return False
-
-    def _check_sides(self) -> None:
-        source, target, database = self._source, self._target, self._options.database
-        target.require_empty()
-        for shard in target.shards():
-            if shard.open_slots:
-                raise AdminError(
-                    f"the target has the open slots {show_ranges(shard.open_slots)}; run `starling fix`"
-                )
-            if not target.nodes.is_managed and (
-                reason := shortage(target.nodes.client(shard.primary), len(shard.replicas))
-            ):
-                raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
-        self._await_source(source.libraries)
-        has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
-        statistics = [fields for _, fields in source.reachable("commandstats")]
-        for text in usage_warnings(
-            statistics, target.primaries()[0], gains_slots=target.is_sharded and not has_slots
-        ):
-            say(f"warning: {text}")
-        if obstacle := self._limit.obstacle():
-            say(f"warning: the switch will have to wait: {obstacle}")
-        shards = self._source.read().values()
-        keys = sum(map(key_count, shards))
-        say(f"The source has {counted(keys, 'key')} in {counted(len(shards), 'shard')}.")
-        if database is not None:
-            selected = sum(key_count({"": each.get(f"db{database}", "")}) for each in shards)
-            if keys and not selected:
-                raise AdminError(f"the source has no keys in database {database}")
-            say(
-                f"Database {database} has {selected:,} of them. The switch stops the writes to all databases."
-            )
+    def _is_copied(self) -> bool:
+        return checks.is_copied(self._source, self._target, self._limit, self._options.database)
 
     # The copy
 
     def _attempt(self) -> None:
         with closing(Writers(self._target)) as writers:
             self._await_source(self._source.refresh)
-            if self._is_copied(stages := writers.stages()):
-                if any(stages):
+            if self._is_copied():
+                if any(writers.stages()):
                     self._may_be_open = True
                     self._limit.close_replicas(where_reachable=True)
                     self._open(writers)
@@ -208,6 +151,8 @@ class Move:
                 self._begin(writers)  # The source must not wait for the snapshots.
         with closing(Copy(self._target, self._options.database, blame=self._source.blamed)) as copy:
             snapshots = self._despite_source(copy, copy.receive)
+            if self._options.rehearse and not self._has_begun:
+                checks.require_no_import(self._target, self._limit)
             with closing(Writers(self._target)) as writers:
                 try:
                     self._begin(writers)
@@ -225,6 +170,7 @@ class Move:
         # A replica that took over as `complete` would let a later run open the target with old data.
         writers.wait_for_replicas()
         writers.save()
+        self._limit.refresh()
         if self._limit.may_be_closed:
             self._limit.reopen()
 

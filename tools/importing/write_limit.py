@@ -3,8 +3,8 @@
 Unlike CLIENT PAUSE, the limit does not expire, can be saved, and holds on a replica that is promoted.
 
 The tool keeps no state, so the number carries it: its last four digits are the earlier limit, and the others
-are a *tag* that is derived from the target. A later run thus knows whether the source was closed for its own
-target, and never reopens one whose writes go to another cluster.
+are a *tag* that is derived from the target and `--database`. A later run thus knows whether the source was
+closed for its own import, and never reopens one whose writes go to another cluster.
 """
 
 from __future__ import annotations
@@ -32,17 +32,25 @@ _SHARE_S = 30.0
 class WriteLimit:
     """`shard_ids` are those of the target. `may_be_closed` is true if any node may have our limit."""
 
-    def __init__(self, source: SourceShards, shard_ids: Sequence[bytes]) -> None:
+    def __init__(self, source: SourceShards, shard_ids: Sequence[bytes], database: int | None) -> None:
         self._source = source
         # Any shard's tag counts, because slots may have moved since the target was opened.
-        self._tags = [1 + zlib.crc32(each) % _TAGS for each in shard_ids]
+        self._tags = [1 + zlib.crc32(each + str(database).encode()) % _TAGS for each in shard_ids]
         self._unsaved: set[Address] = set()
         with source.blamed():
             first = source.primary_clients[0]
             self._is_shared = source.is_managed and not read_shared_status(first).unavailable
             earlier = self._earlier(_read(first)[0])
-            self.may_be_closed = any(self._has(address) for address, _ in source.reachable("server"))
-        self._reopened = earlier if earlier < _UNMET else 0
+        self.is_closed_by_another = earlier >= _UNMET
+        self._reopened = 0 if self.is_closed_by_another else earlier
+        self.may_be_closed = False
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Notices the limit of another run."""
+        for address in self._source.node_ids:
+            with suppress(SourceUnavailableError):
+                self.may_be_closed |= self._has(address)
 
     def _earlier(self, limit: int) -> int:
         return limit % _TAG_UNIT if limit // _TAG_UNIT in self._tags else limit
@@ -128,9 +136,10 @@ class WriteLimit:
     def reopen(self) -> None:
         """Reopens the nodes that answer. The target must be unable to open."""
         is_whole = True
-        for address in reversed(self.needed_nodes()):
+        # A shared limit that no node shows may still be on its way. The same node orders this one after it.
+        for address in self.needed_nodes()[:1] if self._is_shared else reversed(self.needed_nodes()):
             try:
-                if self._has(address):
+                if self._is_shared or self._has(address):
                     self._change([address], self._earlier)
             except AdminError:
                 is_whole = False

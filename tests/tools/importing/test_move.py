@@ -159,6 +159,12 @@ def test_one_database_is_selected(server, new, move, before):
     )
     move(server, "--database", 3)
     assert new.content() == {(0, b"a"): (b"2", -1), "functions": []}
+    assert "not empty" in move(server, "--database", 1, code=1)
+    for node in new.primaries():
+        new.ask(node, ("FLUSHALL",))
+    assert "only 0 of the source's 1 keys" in move(server, "--database", 3, code=1)
+    assert "already refuses writes" in move(server, "--database", 1)
+    assert new.run("GET b") == b"2"
 
 
 def test_flushall_clears_only_the_slots_of_its_shard(old, new, move, before):
@@ -312,6 +318,14 @@ def test_the_import_outlasts_the_loss_of_a_target_primary(step, server, new, clu
     assert_moved(server, new, counters)
 
 
+def test_a_shard_that_restarts_without_files_is_copied_again(server, starling, before, tmp_path):
+    with Cluster(tmp_path / "target", replicas=0, write_acks=0, node_timeout_ms=5000, save="") as target:
+        new, node = Side(target.nodes), target.primary_of(FIRST)
+        before(STAGES[4], lambda: (node.kill(), node.restart()))
+        starling("import", server.address, new.address, "--yes")
+        assert_moved(server, new)
+
+
 def test_a_source_that_was_reopened_by_hand_is_copied_again(server, new, move):
     args = [sys.executable, "-c", KILLED_AT, STAGES[4], "import", server.address, new.address, "--yes"]
     assert subprocess.run(args, timeout=120).returncode == -9
@@ -340,9 +354,17 @@ def test_the_operator_picks_the_moment(server, new):
     assert_moved(server, new)
 
 
-def test_starling_clusters_move_in_both_directions(new, move, starling, tmp_path):
+def test_starling_clusters_move_in_both_directions(new, move, starling, tmp_path, before):
     with Cluster(tmp_path, unsharded=True, node_timeout_ms=5000, cluster_settle_ms=200) as unsharded:
         old = Side(unsharded.nodes)
+        assert old.run("HSETEX h EX 9999 FIELDS 1 f v") == 1
+
+        def interrupt():
+            raise KeyboardInterrupt
+
+        before("CLUSTER SHARED CONFIG SET", lambda: before("CONFIG GET", interrupt))
+        move(old, code=130)
+        assert_undone(old, new)
         with application(old) as counters:
             output = move(old)
         assert not old.accepts_writes()

@@ -1,0 +1,99 @@
+"""What a move (move.py) finds out about both sides before it changes either."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from starling.tools.admin.client import AdminError, config, info, key_count, show
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.nodes.preflight import denials
+from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.importing.command_usage import usage_warnings
+from starling.tools.importing.source import require_none_denied
+from starling.tools.importing.source_shards import RULES, SourceShards
+from starling.tools.importing.target import COPYING, ImportTarget
+from starling.tools.importing.write_limit import WriteLimit
+from starling.tools.output import say
+
+_SOURCE_COMMANDS = ("CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST")
+_SIGNS_OF_DATA = ("aof_enabled", "rdb_changes_since_last_save", "rdb_saves", "rdb_last_load_keys_loaded")
+
+
+def check_access(source: SourceShards, target: ImportTarget) -> None:
+    if {shard.id for shard in target.shards()} & {*source.node_ids.values()}:
+        raise AdminError("the source and the target are the same cluster")
+    target.check_commands("CLUSTER MIGRATION")
+    for address, _ in source.reachable("server"):
+        with source.blamed():
+            require_none_denied(denials(source.clients[address], _SOURCE_COMMANDS), address, RULES)
+
+
+def require_no_import(target: ImportTarget, limit: WriteLimit) -> None:
+    """Keeps a rehearsal from taking over a real import."""
+    limit.refresh()
+    if limit.may_be_closed or any(info(each).get("import_connected") == "1" for each in target.primaries()):
+        raise AdminError("cannot rehearse: an import into this target is running or has closed the source")
+
+
+def is_copied(source: SourceShards, target: ImportTarget, limit: WriteLimit, database: int | None) -> bool:
+    """Returns whether at most the opening of the target is left. Raises AdminError if no step is safe."""
+    shards = [info(each) for each in target.primaries()]
+    stages, is_closed = [*map(_stage, shards)], limit.is_closed()
+    if all(stages) or not (is_closed or limit.may_be_closed):
+        return is_closed and COPYING not in stages
+    # While the source has our limit, only the end of the import leaves a shard without a stage.
+    held, wanted = [*map(key_count, shards)], _selected_keys(source.read().values(), database)
+    if not is_closed:
+        flaw = "only some nodes of the source refuse writes"
+    elif COPYING in stages:
+        flaw = "another shard has lost its copy"
+    elif sum(held) < wanted and ("", 0) in zip(stages, held, strict=True):
+        flaw = f"one is empty now, and the target has only {sum(held):,} of the source's {wanted:,} keys"
+    else:
+        return True
+    raise AdminError(
+        f"an earlier run has opened shards of the target, but {flaw}. To start over without the target's "
+        f"writes, empty it, and reopen the source with `{'; '.join(limit.reopen_commands())}`"
+    )
+
+
+def _stage(fields: dict[str, str]) -> str:
+    """A shard that has restarted without files has lost its stage. It has never had a write either."""
+    is_blank = not key_count(fields) and all(fields[name] == "0" for name in _SIGNS_OF_DATA)
+    return fields.get("import_stage", COPYING if is_blank else "")
+
+
+def _selected_keys(shards: Iterable[dict[str, str]], database: int | None) -> int:
+    return sum(
+        key_count(each if database is None else {"": each.get(f"db{database}", "")}) for each in shards
+    )
+
+
+def check_sides(source: SourceShards, target: ImportTarget, limit: WriteLimit, database: int | None) -> None:
+    """Raises AdminError if the copy cannot succeed, and prints what the operator should know before it."""
+    target.require_empty()
+    for shard in target.shards():
+        if shard.open_slots:
+            raise AdminError(
+                f"the target has open slots, {show_ranges(shard.open_slots)}; run `starling fix`"
+            )
+        reason = shortage(target.nodes.client(shard.primary), len(shard.replicas))
+        if reason and not target.nodes.is_managed:
+            raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
+    has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
+    statistics = [fields for _, fields in source.reachable("commandstats", "replication")]
+    gains_slots = target.is_sharded and not has_slots
+    for text in usage_warnings(statistics, target.primaries()[0], gains_slots=gains_slots):
+        say(f"warning: {text}")
+    if obstacle := limit.obstacle():
+        say(f"warning: the switch will have to wait: {obstacle}")
+    if limit.is_closed_by_another:
+        say("warning: the source already refuses writes. If it was imported before, its data may be outdated")
+    shards = source.read().values()
+    keys, selected = _selected_keys(shards, None), _selected_keys(shards, database)
+    say(f"The source has {counted(keys, 'key')} in {counted(len(shards), 'shard')}.")
+    if keys and not selected:
+        raise AdminError(f"the source has no keys in database {database}")
+    if database is not None:
+        say(f"Database {database} has {selected:,} of them. The switch stops the writes to all databases.")
