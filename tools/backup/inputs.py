@@ -73,7 +73,7 @@ class Inputs:
         self.database = database
         self.current = self.files[0]
         """The file that is being read."""
-        self.stray_key: bytes | None = None
+        self.stray_key: tuple[InputFile, bytes] | None = None
         """A key that was left out because its shard does not own the slot."""
         self._done_bytes = 0
 
@@ -126,7 +126,7 @@ class Inputs:
                 if (slot := key_slot(part.key)) in slots:
                     yield slot, part
                 else:
-                    self.stray_key = part.key
+                    self.stray_key = file, part.key
             elif isinstance(part, FunctionLibrary):
                 on_library(part.code)
 

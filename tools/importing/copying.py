@@ -21,7 +21,7 @@ from starling.tools.backup.snapshot import Position
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
 from starling.tools.importing.feed import Feed
-from starling.tools.importing.routing import SELECT_ONE, ReshardError, StreamRouter
+from starling.tools.importing.routing import SELECT_ONE, StreamRouter
 from starling.tools.importing.source import SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
@@ -94,7 +94,12 @@ class Copy:
         with self._pass("checking", inputs) as stage:
             survey.run(stage)
         if inputs.stray_key is not None:
-            raise ReshardError(f"a shard has the key {quote_key(inputs.stray_key)} without owning its slot")
+            file, key = inputs.stray_key
+            raise AdminError(
+                f"{show(feeds[file.slots].address)} has the key {quote_key(key)}, but does not own its slot. "
+                "Let any reshard of the source finish, and then move such keys to their owners with "
+                "`redis-cli --cluster fix HOST:PORT --cluster-search-multiple-owners`"
+            )
         self._check(survey, target)
         if modules := sorted({name for file in inputs.files for name in file.rdb.skipped_modules}):
             say(f"Skipping module data that belongs to no key: {', '.join(modules)}.")

@@ -37,7 +37,7 @@ from starling.tools.importing.source import (
     SourceUnavailableError,
 )
 from starling.tools.importing.source_shards import SourceShards
-from starling.tools.importing.target import ImportTarget, despite_failovers
+from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import WriteLimit
 from starling.tools.importing.writer import Writers
 from starling.tools.output import say
@@ -45,6 +45,8 @@ from starling.tools.output import say
 _T = TypeVar("_T")
 _SOURCE_FAILURES_MAX = 10
 _FOLLOW_S = 0.1
+_ASK_EVERY_S = 30.0
+_STALL_S = 1.0
 
 
 @dataclass
@@ -93,12 +95,14 @@ class Move:
             shard_ids = [each.call("CLUSTER", "MYSHARDID") for each in self._target.primaries()]
             self._limit = WriteLimit(self._source, shard_ids, self._options.database)
             self._prepare(confirm)
-            despite_failovers(self._attempt)
+            self._target.despite_failovers(self._attempt)
         if not self._options.rehearse:
             self._has_ended = True
             self._settings.finish(self._target.shards()[0].primary)
             say("The target accepts writes, and the source only reads. Point the clients at the target.")
             say("To go back without the target's new writes, stop those first, and reopen the source with:")
+            if self._source.access.login or self._source.access.tls:
+                say("  # Add the source's login and TLS flags.")
             for command in self._limit.reopen_commands():
                 say(f"  {command}")
 
@@ -269,12 +273,12 @@ class Move:
         self._switch(copy, writers)
 
     def _await_operator(self, copy: Copy, drain: Callable[[], object], obstacle: Callable[[], str]) -> None:
-        self._failures = 0
+        self._failures = self._target.failures = 0  # The wait may last through many routine restarts.
         while True:
             say(f"Following the source: {copy.describe_lag()}. Ctrl-C cancels the import.")
             say("Stop the source's writes and switch to the target now? [y/N]")
-            while not select.select([sys.stdin], [], [], _FOLLOW_S)[0]:
-                drain()
+            if not _follow_until_input(drain):
+                continue
             if not (answer := sys.stdin.readline()):
                 raise AdminError("the input has ended before the switch was confirmed")
             if answer.strip().lower() in ("y", "yes"):
@@ -302,7 +306,7 @@ class Move:
             f"Copied and verified {counted(keys, 'key')}. "
             f"A switch would pause writes for about {1000 * pause_s:.0f} ms."
         )
-        say("The source is unchanged, and the target is empty again.")
+        say("The source still takes the writes, and the target is empty again.")
 
     def _switch(self, copy: Copy, writers: Writers) -> None:
         limit = self._limit
@@ -335,3 +339,12 @@ class Move:
         writers.wait_for_replicas()
         writers.save()
         return opened_s
+
+
+def _follow_until_input(drain: Callable[[], object]) -> bool:
+    """Returns False if the question is due again: its lag is old, or a stall has printed messages."""
+    ends_s = time.monotonic() + _ASK_EVERY_S
+    while not select.select([sys.stdin], [], [], _FOLLOW_S)[0]:
+        if timed(drain) > _STALL_S or time.monotonic() > ends_s:
+            return False
+    return True

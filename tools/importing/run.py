@@ -35,7 +35,7 @@ from starling.tools.importing.feed import Feed
 from starling.tools.importing.sentinels import QUORUM_RAISE
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import Source, primary_of
-from starling.tools.importing.target import COPYING, ImportTarget, despite_failovers
+from starling.tools.importing.target import COPYING, ImportTarget
 from starling.tools.importing.writer import Writers
 from starling.tools.output import say
 
@@ -81,7 +81,7 @@ class Import:
         self._check(confirm)
         self._settings.copy_before_switch(self._shard().primary, USER)
         try:
-            despite_failovers(self._attempt)
+            self._target.despite_failovers(self._attempt)
         finally:
             with suppress(AdminError):  # Another run may have switched meanwhile.
                 self._source.is_fenced = self._replicates_target(self._source.info("replication"))

@@ -24,6 +24,7 @@ class ImportTarget:
 
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
+        self.failures = 0
         entry = nodes.client(nodes.entry)
         if not nodes.is_cluster and (wrong_port := hidden_cluster(entry) or sentinel_port(entry)):
             raise AdminError(wrong_port)
@@ -70,16 +71,18 @@ class ImportTarget:
                 what = counted(key_count(fields), "key") if key_count(fields) else "function libraries"
                 raise AdminError(f"the target is not empty: {show(primary.address)} has {what}")
 
-
-def despite_failovers(attempt: Callable[[], None]) -> None:
-    """Repeats an attempt after a failure of the target. A successor may lack any part of the last commands,
-    which cannot be sent twice, so each attempt copies everything again.
-    """
-    for attempts_left in reversed(range(_ATTEMPTS)):
-        try:
-            attempt()
-            return
-        except AdminError as error:
-            if not attempts_left or not retry.is_transient(error):
-                raise
-            say(f"Trying again, because the target has failed: {error}")
+    def despite_failovers(self, attempt: Callable[[], None]) -> None:
+        """Repeats an attempt after a failure of the target. A successor may lack any part of the last
+        commands, which cannot be sent twice, so each attempt copies everything again.
+        """
+        while True:
+            try:
+                attempt()
+                return
+            except AdminError as error:
+                if not retry.is_transient(error):
+                    raise
+                self.failures += 1
+                if self.failures == _ATTEMPTS:
+                    raise AdminError(f"gave up after {_ATTEMPTS} failures of the target: {error}") from error
+                say(f"Trying again, because the target has failed: {error}")
