@@ -32,7 +32,8 @@ def check_access(source: SourceShards, target: ImportTarget) -> None:
 def require_no_import(target: ImportTarget, limit: WriteLimit) -> None:
     """Keeps a rehearsal from taking over a real import."""
     limit.refresh()
-    if limit.may_be_closed or any(info(each).get("import_connected") == "1" for each in target.primaries()):
+    links = [info(each).get("import_connected") for each in target.primaries()]
+    if limit.may_be_closed or "1" in links or (limit.is_closed_by_another and any(links)):
         raise AdminError("cannot rehearse: an import into this target is running or has closed the source")
 
 
@@ -43,18 +44,20 @@ def is_copied(source: SourceShards, target: ImportTarget, limit: WriteLimit, dat
     if all(stages) or not (is_closed or limit.may_be_closed):
         return is_closed and COPYING not in stages
     # While the source has our limit, only the end of the import leaves a shard without a stage.
-    held, wanted = [*map(key_count, shards)], _selected_keys(source.read().values(), database)
+    held, wanted = sum(map(key_count, shards)), selected_keys(source.read().values(), database)
     if not is_closed:
         flaw = "only some nodes of the source refuse writes"
     elif COPYING in stages:
         flaw = "another shard has lost its copy"
-    elif sum(held) < wanted and ("", 0) in zip(stages, held, strict=True):
-        flaw = f"one is empty now, and the target has only {sum(held):,} of the source's {wanted:,} keys"
+    elif 2 * len(shards) * (wanted - held) > wanted:
+        # Clients may have deleted keys, but with half a shard's share missing, a flush or loss is likelier.
+        flaw = f"it has only {held:,} of the source's {wanted:,} keys"
     else:
         return True
     raise AdminError(
-        f"an earlier run has opened shards of the target, but {flaw}. To start over without the target's "
-        f"writes, empty it, and reopen the source with `{'; '.join(limit.reopen_commands())}`"
+        f"an earlier run has opened shards of the target, but {flaw}. To keep the target as it is, send "
+        "CLUSTER IMPORT END FORCE to its primaries. To start over without the target's writes, also empty "
+        f"it, and reopen the source with `{'; '.join(limit.reopen_commands())}`"
     )
 
 
@@ -64,7 +67,7 @@ def _stage(fields: dict[str, str]) -> str:
     return fields.get("import_stage", COPYING if is_blank else "")
 
 
-def _selected_keys(shards: Iterable[dict[str, str]], database: int | None) -> int:
+def selected_keys(shards: Iterable[dict[str, str]], database: int | None) -> int:
     return sum(
         key_count(each if database is None else {"": each.get(f"db{database}", "")}) for each in shards
     )
@@ -91,7 +94,7 @@ def check_sides(source: SourceShards, target: ImportTarget, limit: WriteLimit, d
     if limit.is_closed_by_another:
         say("warning: the source already refuses writes. If it was imported before, its data may be outdated")
     shards = source.read().values()
-    keys, selected = _selected_keys(shards, None), _selected_keys(shards, database)
+    keys, selected = selected_keys(shards, None), selected_keys(shards, database)
     say(f"The source has {counted(keys, 'key')} in {counted(len(shards), 'shard')}.")
     if keys and not selected:
         raise AdminError(f"the source has no keys in database {database}")

@@ -97,8 +97,8 @@ class Copy:
             file, key = inputs.stray_key
             raise AdminError(
                 f"{show(feeds[file.slots].address)} has the key {quote_key(key)}, but does not own its slot. "
-                "Let any reshard of the source finish, and then move such keys to their owners with "
-                "`redis-cli --cluster fix HOST:PORT --cluster-search-multiple-owners`"
+                "Let any reshard of the source finish. If the key stays, see 'Stray keys' in the import's "
+                "reference (docs/reference/import.md)"
             )
         self._check(survey, target)
         if modules := sorted({name for file in inputs.files for name in file.rdb.skipped_modules}):

@@ -80,7 +80,7 @@ class Move:
             return "The source refuses writes, and the target may too. Run the import again to finish"
         if not self._has_begun:
             return ""
-        source = "The source still takes the writes"
+        source = "This run has not closed the source"
         if self._limit.may_be_closed:
             source = "Some nodes of the source may refuse writes"
         target = "is empty again" if self._is_undone else "keeps its partial copy and refuses writes"
@@ -126,7 +126,9 @@ class Move:
                 confirm(f"Rehearse{discarding}?")
             return
         if is_copied:
-            say(f"An earlier run has copied the data. The target now has {counted(held, 'key')}.")
+            wanted = checks.selected_keys(source.read().values(), self._options.database)
+            say("An earlier run has made the copy, so this one copies and verifies nothing.")
+            say(f"The target has {counted(held, 'key')}, and the source {wanted:,}.")
         if not is_copied:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
         elif self._settings.pending:
@@ -306,7 +308,7 @@ class Move:
             f"Copied and verified {counted(keys, 'key')}. "
             f"A switch would pause writes for about {1000 * pause_s:.0f} ms."
         )
-        say("The source still takes the writes, and the target is empty again.")
+        say("The source's settings are unchanged, and the target is empty again.")
 
     def _switch(self, copy: Copy, writers: Writers) -> None:
         limit = self._limit

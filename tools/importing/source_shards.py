@@ -130,7 +130,7 @@ class SourceShards:
         self.node_ids = dict.fromkeys(known, "")
         if len(primaries) != 1:
             raise UnreachableError(
-                f"{len(primaries)} of the servers {', '.join(map(show, known))} are primaries"
+                f"{len(primaries)} of the servers {', '.join(map(show, known))} answer as a primary"
             )
         self.primaries = {ALL_SLOTS: primaries.popitem()[1]}
 
