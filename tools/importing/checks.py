@@ -16,6 +16,7 @@ from starling.tools.importing.target import COPYING, ImportTarget
 from starling.tools.importing.write_limit import WriteLimit
 from starling.tools.output import say
 
+BY_HAND = "See 'Choosing a side by hand' in docs/reference/import.md"
 _SOURCE_COMMANDS = ("CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST")
 _SIGNS_OF_DATA = ("aof_enabled", "rdb_changes_since_last_save", "rdb_saves", "rdb_last_load_keys_loaded")
 
@@ -37,28 +38,26 @@ def require_no_import(target: ImportTarget, limit: WriteLimit) -> None:
         raise AdminError("cannot rehearse: an import into this target is running or has closed the source")
 
 
-def is_copied(source: SourceShards, target: ImportTarget, limit: WriteLimit, database: int | None) -> bool:
+def is_copied(target: ImportTarget, limit: WriteLimit) -> bool:
     """Returns whether at most the opening of the target is left. Raises AdminError if no step is safe."""
-    shards = [info(each) for each in target.primaries()]
-    stages, is_closed = [*map(_stage, shards)], limit.is_closed()
-    if all(stages) or not (is_closed or limit.may_be_closed):
-        return is_closed and COPYING not in stages
-    # While the source has our limit, only the end of the import leaves a shard without a stage.
-    held, wanted = sum(map(key_count, shards)), selected_keys(source.read().values(), database)
-    if not is_closed:
-        flaw = "only some nodes of the source refuse writes"
-    elif COPYING in stages:
-        flaw = "another shard has lost its copy"
-    elif 2 * len(shards) * (wanted - held) > wanted:
-        # Clients may have deleted keys, but with half a shard's share missing, a flush or loss is likelier.
-        flaw = f"it has only {held:,} of the source's {wanted:,} keys"
-    else:
+    stages, is_closed = [_stage(info(each)) for each in target.primaries()], limit.is_closed()
+    if is_closed and COPYING not in stages:
         return True
-    raise AdminError(
-        f"an earlier run has opened shards of the target, but {flaw}. To keep the target as it is, send "
-        "CLUSTER IMPORT END FORCE to its primaries. To start over without the target's writes, also empty "
-        f"it, and reopen the source with `{'; '.join(limit.reopen_commands())}`"
-    )
+    # While the source has our limit, only the end of the import leaves a shard without a stage.
+    if (is_closed or limit.may_be_closed) and not all(stages):
+        flaw = "another has lost its copy" if is_closed else "only some nodes of the source refuse writes"
+        raise AdminError(f"an earlier run has opened a shard of the target, but {flaw}. {BY_HAND}")
+    return False
+
+
+def shortfall(source: SourceShards, target: ImportTarget, database: int | None) -> str:
+    """Describes keys that an opened target lacks. Only the operator knows if clients have deleted them."""
+    shards = [info(each, "default", "commandstats") for each in target.primaries()]
+    opened = [each for each in shards if "import_stage" not in each]
+    if len(opened) < len(shards) and all("cmdstat_cluster|importapply" in each for each in opened):
+        return ""  # The opening was interrupted, and no opened primary has restarted since its copy.
+    held, wanted = sum(map(key_count, shards)), selected_keys(source.read().values(), database)
+    return f"the target has only {held:,} of the source's {wanted:,} keys" if held < wanted else ""
 
 
 def _stage(fields: dict[str, str]) -> str:

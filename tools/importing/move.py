@@ -95,7 +95,7 @@ class Move:
             shard_ids = [each.call("CLUSTER", "MYSHARDID") for each in self._target.primaries()]
             self._limit = WriteLimit(self._source, shard_ids, self._options.database)
             self._prepare(confirm)
-            self._target.despite_failovers(self._attempt)
+            self._target.despite_failovers(partial(self._attempt, confirm))
         if not self._options.rehearse:
             self._has_ended = True
             self._settings.finish(self._target.shards()[0].primary)
@@ -113,7 +113,7 @@ class Move:
         shards = [info(each) for each in target.primaries()]
         if self._options.rehearse:
             checks.require_no_import(target, limit)
-        if not (is_copied := self._is_copied()):
+        if not (is_copied := checks.is_copied(target, limit)):
             self._await_source(source.libraries)
             checks.check_sides(source, target, limit, self._options.database)
         limit.warn_of_missing_files()
@@ -137,15 +137,21 @@ class Move:
             confirm("Continue anyway?")
         self._settings.copy_before_switch(target.shards()[0].primary, USER)
 
-    def _is_copied(self) -> bool:
-        return checks.is_copied(self._source, self._target, self._limit, self._options.database)
+    def _accept_earlier_copy(self, confirm: Callable[[str], None]) -> None:
+        if lack := checks.shortfall(self._source, self._target, self._options.database):
+            if self._options.yes:
+                raise AdminError(
+                    f"{lack}. If clients have deleted the rest, run this without --yes. {checks.BY_HAND}"
+                )
+            confirm(f"Have clients deleted keys, so that {lack}?")
 
     # The copy
 
-    def _attempt(self) -> None:
+    def _attempt(self, confirm: Callable[[str], None]) -> None:
         with closing(Writers(self._target)) as writers:
             self._await_source(self._source.refresh)
-            if self._is_copied():
+            if checks.is_copied(self._target, self._limit):
+                self._accept_earlier_copy(confirm)
                 if any(writers.stages()):
                     self._may_be_open = True
                     self._limit.close_replicas(where_reachable=True)

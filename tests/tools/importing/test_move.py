@@ -329,10 +329,17 @@ def test_a_shard_that_restarts_without_files_is_copied_again(server, starling, b
 def test_a_target_that_has_lost_its_copy_is_not_reported_as_finished(server, new, move):
     server.run("DEBUG POPULATE 100")
     move(server)
-    new.run(f"DEL {FIRST}")
-    assert "102 keys, and the source 103" in move(server)
+    assert "103 keys, and the source 103" in move(server)
     new.ask(new.primaries()[0], ("FLUSHALL",), *(("SET", key_in(slot), 1) for slot in range(0, 16384, 4096)))
     assert "of the source's 103 keys" in move(server, code=1)
+
+
+def test_a_delete_on_an_opened_shard_survives_the_next_run(server, new, move):
+    args = [sys.executable, "-c", KILLED_AT, f"{STAGES[4]}+1", "import", server.address, new.address, "--yes"]
+    assert subprocess.run(args, timeout=120).returncode == -9
+    assert new.run(f"DEL {FIRST}") == 1
+    move(server)
+    assert [new.run(f"INCR {key}") for key in (FIRST, LAST)] == [1, 2]
 
 
 def test_a_source_that_was_reopened_by_hand_is_copied_again(server, new, move):
