@@ -19,7 +19,7 @@ from tests.support.process import ROOT, output_of
 from tests.support.waiting import repeating, until
 
 PROGRAMS = Path(__file__).parent / "programs"
-ADDRESSES = {name: f"10.0.0.{number}" for number, name in enumerate([*"abcdefghix", "admin"], 1)}
+ADDRESSES = {name: f"10.0.0.{number}" for number, name in enumerate([*"abcdefghix", "admin", "old"], 1)}
 ETC = {
     "hosts": "127.0.0.1 localhost\n" + "".join(f"{ip} {name}\n" for name, ip in ADDRESSES.items()),
     "nsswitch.conf": "hosts: files\n",
@@ -98,18 +98,23 @@ class Site(ExitStack):
         script = f'exec 2>&1; set -ae; . {saved}; cd "$PWD"\n{commands}\nexport -p > {saved}'
         return output_of(PROGRAMS / "ssh", "admin", script, env=environment, input="")
 
-    def follow(self, page, title, *numbers, **variables):
+    def follow(self, page, title, *numbers, typed="", **variables):
         """Runs the `sh` blocks of a section's steps, or of only some, with other values for some variables.
 
-        Each line of a step's `text` block must occur in the output, apart from what "..." leaves out.
+        Each line of a step's `text` block must occur in the output, apart from what "..." leaves out. A step
+        without commands describes the previous output. With `typed`, commands get a terminal with that input.
         """
         steps = manual.steps(manual.section(page, title))
         assert steps
+        output = ""
         for step in [steps[number] for number in numbers or steps]:
             commands = "".join(manual.code_blocks(step, "sh")).replace("durable.conf", f"{self.config}.conf")
             for name, value in ({"hosts": " ".join(self.names)} | variables).items():
                 commands = re.sub(rf"(?m)^{name}=.*", f'{name}="{value}"', commands)
-            output = self.shell(re.sub(r"--timeout \d+", "--timeout 120", commands))
+            if commands and typed:
+                commands = f"TERM=dumb script -qec {shlex.quote(commands)} /dev/null <<< {shlex.quote(typed)}"
+            if commands:
+                output = self.shell(re.sub(r"--timeout \d+", "--timeout 120", commands))
             print(f"$ {commands}{output}")
             for part in re.split(r"\n|\.\.\.", "".join(manual.code_blocks(step, "text"))):
                 assert _comparable(part) in _comparable(output), f"{page}: {part}"

@@ -197,3 +197,23 @@ def test_accept_writes_while_all_disks_are_full(site):
         enlarge_disks(site)
         site.follow(*procedure, 3, 4)
     assert {info(site, name)["aof_enabled"] for name in site.names} == {"1"}
+
+
+@on("durable-3", "cache-6")
+def test_move_a_redis_cluster_in(blank_site):
+    site, ports, procedure = blank_site, (6379, 6380, 6381), ("migration.md", "Move in")
+    site.deploy()
+    folder, old = site.add_host("old").folder, "REDISCLI_AUTH=secret redis-cli -h old"
+    for port in ports:
+        settings = f"port {port}\ncluster-enabled yes\ncluster-config-file {port}.nodes\nrequirepass secret\n"
+        (folder / f"{port}.conf").write_text(settings)
+        site.shell(f"ssh old redis-server {port}.conf --daemonize yes")
+    until("Redis", lambda: all("PONG" in site.shell(f"{old} -p {port} PING || true") for port in ports))
+    members = " ".join(f"{ADDRESSES['old']}:{port}" for port in ports)
+    site.shell(f"OLD_PASSWORD=secret; {old} --cluster create {members} --cluster-yes")
+    until("writes", lambda: all(site.shell(f"{old} -c SET {key} {key}") == "OK\n" for key in "abc"))
+    site.follow(*procedure, 1, 2)
+    site.follow(*procedure, 4, 5, typed="y\ny")
+    assert site.call("b", "MGET", *"abc") == [*"abc"]
+    assert site.write()
+    assert "NOREPLICAS" in site.shell(f"{old} -c SET a 1")
