@@ -63,7 +63,12 @@ class SettingsCopy:
 
     def finish(self, primary: Address) -> bool:
         """Copies the rest. Returns whether that has replaced the tool's own user."""
-        return own_user(self._access) in self._copy(primary, [*self.pending])
+        own = own_user(self._access)
+        if is_replaced := own in self._copy(primary, [*self.pending]):
+            self._report(
+                f"The target's {title(*own)} now has the source's passwords. Update your login and files."
+            )
+        return is_replaced
 
     def _copy(self, primary: Address, keys: list[tuple[str, str]]) -> list[tuple[str, str]]:
         if not keys:

@@ -134,6 +134,7 @@ def test_one_server_is_split_into_shards(launch, new, move, before):
     assert not Side(servers).accepts_writes()
 
 
+@pytest.mark.ci_cases(3)
 @pytest.mark.parametrize(
     ("writes", "message"),
     [
