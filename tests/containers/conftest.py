@@ -33,7 +33,7 @@ def pytest_runtest_makereport(item: pytest.Function):
     """Adds the logs of the containers or pods to the report of a failed test."""
     report = yield
     if report.failed and report.when == "call":
-        for name in {"project", "release", "unsharded"} & item.funcargs.keys():
+        for name in {"host", "project", "release", "unsharded"} & item.funcargs.keys():
             report.sections.append((name, item.funcargs[name].diagnosis()))
     return report
 

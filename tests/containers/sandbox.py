@@ -48,12 +48,11 @@ class Sandbox:
 
     def __init__(self, root: Path, shared: Sequence[Path] = ()) -> None:
         name = f"starling-sandbox-{secrets.token_hex(4)}"
+        memberships = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
         self.cgroups = [
-            Path(f"/sys/fs/cgroup/{controllers}{path}", name)
-            for _, controllers, path in (
-                line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()
-            )
-            if controllers and not controllers.startswith("name=")
+            hierarchy / path.lstrip("/") / name
+            for _, controllers, path in memberships
+            if (hierarchy := Path("/sys/fs/cgroup", controllers or "unified")).is_dir()
         ]
         # In its own session the script does not get the terminal's Ctrl-C, and so can finish cleaning up.
         self._script = subprocess.Popen(

@@ -8,8 +8,9 @@ supervise() {
     trap remove_cgroups EXIT
     # Each cgroup is a child of the caller's, so that the caller's limits apply to the sandbox too.
     while IFS=: read -r _ controllers path; do
-        case $controllers in "" | name=*) continue ;; esac
-        group=/sys/fs/cgroup/$controllers${path%/}/$1
+        hierarchy=/sys/fs/cgroup/${controllers:-unified}
+        [ -d "$hierarchy" ] || continue
+        group=$hierarchy${path%/}/$1
         mkdir "$group"
         groups+=("$group")
         if [ -e "$group/cpuset.cpus" ]; then
