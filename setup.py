@@ -58,7 +58,11 @@ PYTHON = [name for name in modules_with(".pxd") if name not in CYTHON]
 RUNTIME = "starling._cython"
 """Cython generates this module from the support code that it would otherwise repeat in every module."""
 
-C_FLAGS = ["-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-Wno-all", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
+C_FLAGS = [
+    "-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-Wno-all", "-DCYTHON_CLINE_IN_TRACEBACK=0",
+    # On ARM64, a fused multiply-add would round coordinates and distances differently from Redis and Python.
+    "-ffp-contract=off",
+]  # fmt: skip
 """The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call. -w only hides
 warnings; without -Wno-all, GCC still spends a tenth of its time on finding them.
 """
