@@ -16,7 +16,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: up down compiled wheels peers parity failovers power-cuts lint docs sim model bench bench-workloads clean
 .PHONY: test test-all test-simulated test-processes test-pure-python test-portable test-containers test-sanitizers
-.PHONY: test-release check-compiled check-stages container-downloads sanitized
+.PHONY: test-release check-compiled check-stages container-downloads sanitized test-arm
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
@@ -121,6 +121,7 @@ test-release: $(STAMP) compiled sanitized peers
 	$(call release_step,portable,$(PORTABLE) $(PYTEST) -n 2 tests/e2e); \
 	$(call release_step,containers,STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 tests/containers); \
 	$(call release_step,sanitizers,$(SANITIZED_PYTEST) $(SANITIZED_TESTS)); \
+	$(MAKE) test-arm || failed="$$failed arm64"; \
 	$(BIN)/python -m pytest --check-records=build/release tests tests/containers || failed="$$failed records"; \
 	[ -z "$$failed" ] || { echo "Failed steps:$$failed"; exit 1; }
 
@@ -143,6 +144,15 @@ sanitized: $(STAMP)
 
 test-sanitizers: sanitized
 	$(SANITIZED_PYTEST) $(or $(TESTS),$(SANITIZED_TESTS))
+
+# Cross-compiles for ARM64, and runs the tests of encodings, data types and numbers under qemu-user. The second run
+# adds the slab allocator and a real node, with the 64 kB pages that some ARM64 kernels use.
+ARM64_PYTEST := $(BIN)/python -m tests.containers.arm64 -m pytest --timeout=1800
+ARM64_TESTS := -m "not slow" tests/protocol tests/cluster/store tests/cluster/scripting \
+    $(addprefix tests/cluster/commands/,geo test_float_sums.py test_long_doubles.py test_tokens.py)
+test-arm: $(STAMP)
+	$(ARM64_PYTEST) -n $(call workers,2) $(ARM64_TESTS)
+	QEMU_PAGESIZE=65536 $(ARM64_PYTEST) tests/cluster/node/os/test_slabs.py tests/parity/test_rdb_files.py
 
 # A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
 # The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.

@@ -1,4 +1,4 @@
-"""Tests that distances round as in Redis, even on a CPU with fused multiply-add (`make test-arm64`)."""
+"""Tests that distances round as in Redis, even on a CPU with fused multiply-add (`make test-arm`)."""
 
 from tests.support.local import Local
 
