@@ -56,6 +56,11 @@ class Layout:
         """The slots that no reachable primary claims."""
         return ALL_SLOTS.difference(*(shard.slots for shard in self.shards))
 
+    def require_disjoint(self) -> None:
+        """Raises UnreachableError while a replaced primary still claims its slots."""
+        if sum(len(shard.slots) for shard in self.shards) + len(self.uncovered) > SLOT_COUNT:
+            raise UnreachableError("two primaries claim the same slots")
+
     def describe_uncovered(self) -> str:
         """Names the uncovered slots, and the primaries that could not be reached."""
         reasons = f" ({'; '.join(self.unreachable)})" if self.unreachable else ""

@@ -17,7 +17,6 @@ from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import require_commands, require_size
@@ -108,20 +107,7 @@ class Restore:
         return counted(keys, "key") + more
 
     def _patiently(self, step: Callable[[], _T]) -> _T:
-        """Runs a step, repeating it while it fails for a transient reason such as a failover."""
-        results: list[_T] = []
-
-        def attempt() -> str:
-            try:
-                results.append(step())
-            except AdminError as error:
-                if not retry.is_transient(error):
-                    raise
-                return str(error)
-            return ""
-
-        wait_until("the target", attempt, retry.RETRY_S, say)
-        return results[0]
+        return retry.await_target(step, say)
 
     def _check_files(self) -> None:
         survey, options = self._survey, self._options

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from starling.cluster.commands.cluster.importing import COPYING
 from starling.tools.admin.client import AdminError, config, info, key_count, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted
@@ -12,7 +13,7 @@ from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.importing.command_usage import usage_warnings
 from starling.tools.importing.source import require_none_denied
 from starling.tools.importing.source_shards import RULES, SourceShards
-from starling.tools.importing.target import COPYING, ImportTarget
+from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import WriteLimit
 from starling.tools.output import say
 

@@ -129,10 +129,10 @@ class Move:
             wanted = checks.selected_keys(source.read().values(), self._options.database)
             say("An earlier run has made the copy, so this one copies and verifies nothing.")
             say(f"The target has {counted(held, 'key')}, and the source {wanted:,}.")
-        if not is_copied:
+            if self._settings.pending:
+                confirm("The data is already imported. Copy these users and settings?")
+        else:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
-        elif self._settings.pending:
-            confirm("The data is already imported. Copy these users and settings?")
         if not limit.try_saving() and not is_copied:
             confirm("Continue anyway?")
         self._settings.copy_before_switch(target.shards()[0].primary, USER)

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
+from starling.cluster.commands.cluster.importing import COPYING
 from starling.tools.admin.client import Address, AdminError, info, key_count, numeric, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import wait_until
@@ -35,7 +36,7 @@ from starling.tools.importing.feed import Feed
 from starling.tools.importing.sentinels import QUORUM_RAISE
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import Source, primary_of
-from starling.tools.importing.target import COPYING, ImportTarget
+from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
 from starling.tools.output import say
 
@@ -115,7 +116,7 @@ class Import:
             if not self._replicates_target(old):
                 raise AdminError(f"the source is a replica; import its primary, {show(primary_of(old))}")
             source.is_fenced = True
-            if new.get("import_stage") != "copying":
+            if new.get("import_stage") != COPYING:
                 self._settings.compare(source.client, primary)
                 if self._settings.pending:
                     confirm("The data is already imported. Copy these users and settings?")

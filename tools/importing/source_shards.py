@@ -106,8 +106,7 @@ class SourceShards:
                 self._reshard = ReshardError(f"the slots of {show(shard.primary)} have changed")
         if self._reshard is not None:
             return
-        if sum(len(shard.slots) for shard in layout.shards) + len(layout.uncovered) > len(ALL_SLOTS):
-            raise UnreachableError("two primaries claim the same slots")
+        layout.require_disjoint()
         if self.primaries or not layout.uncovered:
             self.primaries = self.primaries | found
         if layout.uncovered:

@@ -7,14 +7,12 @@ from collections.abc import Callable
 from starling.tools.admin.client import AdminError, Client, config, info, key_count, show
 from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
 from starling.tools.admin.common.units import counted
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
 from starling.tools.admin.nodes.preflight import require_commands
 from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
 from starling.tools.output import say
 
-COPYING, COMPLETE = "copying", "complete"
 _ATTEMPTS = 5
 _COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
 
@@ -38,23 +36,15 @@ class ImportTarget:
 
     def shards(self) -> list[Shard]:
         """Waits until each slot has one primary, and returns the shards in slot order."""
-        found: list[Shard] = []
 
-        def missing() -> str:
-            try:
-                layout = self.nodes.layout()
-            except AdminError as error:
-                if not retry.is_transient(error):
-                    raise
-                return str(error)
-            found[:] = layout.serving
+        def read() -> list[Shard]:
+            layout = self.nodes.layout()
             if layout.uncovered:
-                return layout.describe_uncovered()
-            is_disjoint = sum(len(each.slots) for each in found) == len(ALL_SLOTS)
-            return "" if is_disjoint else "two primaries claim the same slots"
+                raise retry.UnstableClusterError(layout.describe_uncovered())
+            layout.require_disjoint()
+            return layout.serving
 
-        wait_until("the target", missing, retry.RETRY_S, say)
-        return found
+        return retry.await_target(read, say)
 
     def primaries(self) -> list[Client]:
         return [self.nodes.client(shard.primary) for shard in self.shards()]

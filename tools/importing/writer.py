@@ -11,6 +11,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import hiredis
 
+from starling.cluster.commands.cluster.importing import COPYING
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.resp.primitives import encode_command
@@ -20,7 +21,7 @@ from starling.tools.admin.migration.retry import RETRY_S, UnstableClusterError, 
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.backup import functions
 from starling.tools.backup.router import Request, Sender
-from starling.tools.importing.target import COPYING, ImportTarget
+from starling.tools.importing.target import ImportTarget
 from starling.tools.output import say
 
 _T = TypeVar("_T")

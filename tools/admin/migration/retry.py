@@ -6,12 +6,15 @@ The cluster's topology is read again before each new attempt.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TypeVar
 
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
 from starling.tools.admin.members.form import cluster_info
 from starling.tools.admin.nodes.topology import Cluster, Member
+
+_T = TypeVar("_T")
 
 RETRY_S = 45.0
 """How long a failing migration or repair step is retried while it makes no progress. It is three times the
@@ -66,6 +69,23 @@ def is_transient(error: AdminError) -> bool:
         return isinstance(error, UnreachableError | UnstableClusterError)
     code = error.reply.removeprefix(_FROM_TARGET).split(" ", 1)[0]
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
+
+
+def await_target(step: Callable[[], _T], report: Callable[[str], None]) -> _T:
+    """Runs a step of a restore or import, repeating it while it fails for a transient reason."""
+    results: list[_T] = []
+
+    def attempt() -> str:
+        try:
+            results.append(step())
+        except AdminError as error:
+            if not is_transient(error):
+                raise
+            return str(error)
+        return ""
+
+    wait_until("the target", attempt, RETRY_S, report)
+    return results[0]
 
 
 def retry(cluster: Cluster, attempt: Callable[[], None], work_done: Callable[[], int]) -> None:
