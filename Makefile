@@ -106,24 +106,38 @@ container-downloads: $(STAMP)
 check-stages: $(STAMP)
 	$(BIN)/python -m pytest --check-records=build/stages -m "not release" tests tests/containers
 
-# Runs every test on both builds, and the end-to-end tests once more as test-portable does. LONG_TESTS turns on the
-# tests and cases that are otherwise skipped for their length. A failed step does not stop the later ones, and the
-# last one fails if a test ran in none.
-LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
-release_step = $2 --timeout=1800 --record=build/release/$1.json || failed="$$failed $1"
-test-release: export STARLING_PARITY_COMMANDS ?= 5000
-test-release: $(STAMP) compiled sanitized peers
-	$(MAKE) check-compiled
+# Runs every test on both builds, and the end-to-end tests once more as test-portable does. A failed stage does not
+# stop the later ones. Together they take hours, so each is a target that can be repeated alone.
+RELEASE_STAGES := $(addprefix release-,compiled pure-python portable containers sanitizers)
+.PHONY: $(RELEASE_STAGES) check-release
+test-release: compiled peers
 	rm -rf build/release
-	failed=; \
-	$(call release_step,compiled,$(LONG_TESTS) $(PYTEST) -n $(WORKERS)); \
-	$(call release_step,pure-python,$(PURE_PYTHON) $(PYTEST) -n $(WORKERS)); \
-	$(call release_step,portable,$(PORTABLE) $(PYTEST) -n 2 tests/e2e); \
-	$(call release_step,containers,STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 tests/containers); \
-	$(call release_step,sanitizers,$(SANITIZED_PYTEST) $(SANITIZED_TESTS)); \
-	$(MAKE) test-arm || failed="$$failed arm64"; \
-	$(BIN)/python -m pytest --check-records=build/release tests tests/containers || failed="$$failed records"; \
-	[ -z "$$failed" ] || { echo "Failed steps:$$failed"; exit 1; }
+	$(MAKE) --keep-going --jobs=1 $(RELEASE_STAGES) test-arm check-release
+
+$(RELEASE_STAGES): export STARLING_PARITY_COMMANDS ?= 5000
+$(RELEASE_STAGES): $(STAMP) peers
+RELEASE = --timeout=1800 --record=build/release/$@.json
+# Turns on the tests and cases that are otherwise skipped for their length.
+LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
+
+release-compiled: check-compiled
+	$(LONG_TESTS) $(PYTEST) -n $(WORKERS) $(RELEASE)
+
+release-pure-python:
+	$(PURE_PYTHON) $(PYTEST) -n $(WORKERS) $(RELEASE)
+
+release-portable:
+	$(PORTABLE) $(PYTEST) -n 2 $(RELEASE) tests/e2e
+
+release-containers: check-compiled
+	STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 $(RELEASE) tests/containers
+
+release-sanitizers: sanitized
+	$(SANITIZED_PYTEST) $(RELEASE) $(SANITIZED_TESTS)
+
+# Fails if a test ran in none of the release stages.
+check-release: $(STAMP)
+	$(BIN)/python -m pytest --check-records=build/release tests tests/containers
 
 # Builds the compiled modules with AddressSanitizer and UndefinedBehaviorSanitizer into build/sanitized/, and runs
 # the tests of data types, RESTORE and scripting on them. Needs Linux and GCC.
