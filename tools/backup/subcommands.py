@@ -135,6 +135,14 @@ Rehearse = Annotated[
     bool,
     typer.Option("--rehearse", help="Copy and verify, report the likely pause, and empty the target again."),
 ]
+SourceTimeout = Annotated[
+    int,
+    typer.Option(
+        min=0,
+        help="Seconds to wait for a node of the source that fails. The import of a whole server into an "
+        "unsharded cluster does not wait.",
+    ),
+]
 ReplicateFrom = Annotated[
     str | None,
     typer.Option(
@@ -162,9 +170,7 @@ def import_(
         int | None,
         typer.Option(min=0, help="Import only this database, into database 0.", show_default=False),
     ] = None,
-    timeout: Annotated[
-        int, typer.Option(min=0, help="Seconds to wait for a node of the source that is down.")
-    ] = 120,
+    timeout: SourceTimeout = 120,
     replicate_from: ReplicateFrom = None,
     sentinel_password: SentinelPassword = None,
     with_settings: Annotated[
