@@ -86,6 +86,12 @@ def test_more_memory_and_more_cpu_time_both_give_a_ratio_below_one(page: Path) -
     assert stored(page) == rows and not [each.row for each in rows if each.row in text]
 
 
+def test_a_table_of_cpu_times_does_not_repeat_that_in_each_cell(page: Path) -> None:
+    section, row = "Three nodes with an AOF, without pipelining", "deployed:async:set:1:primary-cpu"
+    write_workloads(page, "2 cores.", [GET._replace(section=section, row=row, unit="us CPU")])
+    assert "| SET, 1 client | 1.00 µs | 2.00 µs | 3.00 µs | 2.00 |" in page.read_text()
+
+
 def test_a_run_of_either_suite_drops_rows_that_no_longer_exist(page: Path) -> None:
     write_workloads(page, "2 cores.", [GET])
     for write in (lambda: write_workloads(page, "2 cores.", []), lambda: write_section(page, "", [], TITLES)):
