@@ -125,3 +125,10 @@ def test_a_page_without_the_markers_or_beside_a_foreign_csv_file_is_refused(page
     page.write_text(MARKERS[BENCHMARK][0])
     with pytest.raises(AdminError, match="must contain the markers"):
         require(page, BENCHMARK)
+
+
+def test_the_published_results_are_complete_and_from_one_machine() -> None:
+    page = Path(__file__).parents[3] / "docs/performance.md"
+    text = page.read_text()
+    assert len({text.split(begin)[1].split(", Starling")[0] for begin, _ in MARKERS.values()}) == 1
+    assert [each.row for each in stored(page) if each.outdated or not each.starling] == []
