@@ -80,10 +80,11 @@ class ClusterPlay:
         self._doing = ""
         self._lock = threading.Lock()
         self._has_ended = threading.Event()
+        self._checker = threading.Thread(target=self._check_periodically, daemon=True)
 
     def __enter__(self) -> Self:
         self._load.begin()
-        threading.Thread(target=self._check_periodically, daemon=True).start()
+        self._checker.start()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -91,6 +92,7 @@ class ClusterPlay:
         if not self._is_own:
             with self._lock:
                 self._cluster.heal()
+        self._checker.join()  # A running check starts new writers, and reads the keys that end() deletes.
         self._load.end()
 
     def _check_periodically(self) -> None:

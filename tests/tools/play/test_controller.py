@@ -133,3 +133,25 @@ def test_failing_step_ends_the_scene(starling_cluster: Cluster) -> None:
         play.act("stop", {})
         assert play.state()["scene"] is None
         assert play.state()["faults"] == []
+
+
+def test_the_writers_end_only_after_a_running_write_check(monkeypatch: pytest.MonkeyPatch) -> None:
+    events, has_begun, may_finish = [], threading.Event(), threading.Event()
+
+    def check() -> None:
+        has_begun.set()
+        may_finish.wait(60)
+        events.append("checked")
+
+    def join(thread: threading.Thread, join=threading.Thread.join) -> None:
+        may_finish.set()
+        join(thread)
+
+    load = Mock(check=check, end=lambda: events.append("ended"))
+    monkeypatch.setattr("starling.tools.play.controller._CHECK_EVERY_S", 0.01)
+    monkeypatch.setattr("starling.tools.play.controller.Load", lambda _: load)
+    monkeypatch.setattr(ClusterPlay, "_faults", lambda _: [])
+    monkeypatch.setattr(threading.Thread, "join", join)
+    with ClusterPlay(Mock(Cluster, network=None, autopilot=Mock()), []):
+        assert has_begun.wait(30)
+    assert events == ["checked", "ended"]
