@@ -47,7 +47,7 @@ class SettingsCopy:
         found: Entries = {}
         secrets: dict[str, int] = {}
         for kind, name, theirs, ours in _differences(old, new):
-            is_kept = kind == DIRECTIVE and _stays(name, theirs)
+            is_kept = kind == DIRECTIVE and _stays(name, old.values[DIRECTIVE])
             values = describe(kind, name, {"the source": theirs, "the target": ours}, secrets)
             self._report(f"{title(kind, name)} differs: {values}{' (never copied)' if is_kept else ''}")
             if not is_kept:
@@ -99,9 +99,13 @@ def _matters(name: str) -> bool:
     return name == "databases" or (option.shared and not name.startswith(_OF_THE_DEPLOYMENT))
 
 
-def _stays(name: str, value: str) -> bool:
+def _stays(name: str, source: dict[str, str]) -> bool:
     try:
-        ServerOptions().change({name: value})
+        ServerOptions().change({name: source[name]})
     except ChangeRefused:
         return True
-    return name.startswith(_OF_DURABILITY) or (name, value) == ("maxmemory", "0")
+    if name in ("maxmemory", "maxmemory-policy"):
+        # Without a limit, the source never uses its policy. Under the target's limit, that policy could make
+        # a cache refuse writes, or evict data that must be kept.
+        return source.get("maxmemory") == "0"
+    return name.startswith(_OF_DURABILITY)
