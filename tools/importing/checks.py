@@ -52,7 +52,7 @@ def is_copied(target: ImportTarget, limit: WriteLimit) -> bool:
 
 
 def shortfall(source: SourceShards, target: ImportTarget, database: int | None) -> str:
-    """Describes keys that an opened target lacks. Only the operator knows if clients have deleted them."""
+    """Describes keys that an opened target lacks. Only the operator knows whether that is normal."""
     shards = [info(each, "default", "commandstats") for each in target.primaries()]
     opened = [each for each in shards if "import_stage" not in each]
     if len(opened) < len(shards) and all("cmdstat_cluster|importapply" in each for each in opened):

@@ -135,15 +135,21 @@ class Move:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
         if not limit.try_saving() and not is_copied:
             confirm("Continue anyway?")
-        self._settings.copy_before_switch(target.shards()[0].primary, USER)
+        if not is_copied:
+            self._copy_users()
+
+    def _copy_users(self) -> None:
+        self._settings.copy_before_switch(self._target.shards()[0].primary, USER)
 
     def _accept_earlier_copy(self, confirm: Callable[[str], None]) -> None:
         if lack := checks.shortfall(self._source, self._target, self._options.database):
             if self._options.yes:
                 raise AdminError(
-                    f"{lack}. If clients have deleted the rest, run this without --yes. {checks.BY_HAND}"
+                    f"{lack}. If the rest has expired, or was evicted or deleted by clients, "
+                    f"run this without --yes. {checks.BY_HAND}"
                 )
-            confirm(f"Have clients deleted keys, so that {lack}?")
+            confirm(f"Have keys expired, or been evicted or deleted by clients, so that {lack}?")
+        self._copy_users()
 
     # The copy
 

@@ -7,6 +7,7 @@ import shlex
 import subprocess
 import sys
 from contextlib import suppress
+from unittest.mock import patch
 
 import pytest
 
@@ -163,7 +164,9 @@ def test_one_database_is_selected(server, new, move, before):
     assert "not empty" in move(server, "--database", 1, code=1)
     for node in new.primaries():
         new.ask(node, ("FLUSHALL",))
-    assert "only 0 of the source's 1 keys" in move(server, "--database", 3, code=1)
+    with patch("starling.tools.importing.settings.SettingsCopy.copy_before_switch") as copy_settings:
+        refusal = move(server, "--database", 3, code=1)
+    assert "only 0 of the source's 1 keys. If the rest has expired" in refusal and not copy_settings.called
     assert "already refuses writes" in move(server, "--database", 1)
     assert new.run("GET b") == b"2"
 
