@@ -284,20 +284,29 @@ class _Repair:
         holders = _holders(cluster, slots)
         self._watched.update(slot for slot in slots if len(holders[slot]) > 1)
         for owner, taken in _choose_owners(cluster, holders):
-            self._report_once(f"slots {show_ranges(taken)}: uncovered, now assigned to {owner.title}")
-            requests: list[tuple[str | int, ...]] = []
-            for slot in taken:
-                requests.append(("CLUSTER", "SETSLOT", slot, "NODE", owner.id))
-                if len(holders[slot]) > 1:
-                    set_slots(cluster.client(holders[slot][0]), [slot], "IMPORTING", owner.id)
-                    requests.append(("CLUSTER", "SETSLOT", slot, "MIGRATING", holders[slot][0].id))
-            # The new epoch makes this claim win over older ones that are still being gossiped.
-            cluster.client(owner).call_all([*requests, ("CLUSTER", "BUMPEPOCH")])
-            self.assigned.update(taken)
-            for member in cluster.primaries:
-                if member.id != owner.id:
-                    set_slots(cluster.client(member), taken, "NODE", owner.id)
-            self._progress.add(slots=len(taken))
+            self._report_once(f"slots {show_ranges(taken)}: uncovered, assigning them to {owner.title}")
+            # The owner saves each slot. A whole shard's slots in one pipeline would stall its clients, and
+            # could outlast our timeout on every retry.
+            for start in range(0, len(taken), SLOTS_AT_ONCE):
+                self._assign(taken[start : start + SLOTS_AT_ONCE], owner, holders, is_first=not start)
+
+    def _assign(self, slots: list[int], owner: Member, holders: Holders, *, is_first: bool) -> None:
+        cluster = self._cluster
+        requests: list[tuple[str | int, ...]] = []
+        for slot in slots:
+            requests.append(("CLUSTER", "SETSLOT", slot, "NODE", owner.id))
+            if len(holders[slot]) > 1:
+                set_slots(cluster.client(holders[slot][0]), [slot], "IMPORTING", owner.id)
+                requests.append(("CLUSTER", "SETSLOT", slot, "MIGRATING", holders[slot][0].id))
+        if is_first:
+            # The new epoch makes this claim and the later ones win over older ones that are still gossiped.
+            requests.append(("CLUSTER", "BUMPEPOCH"))
+        cluster.client(owner).call_all(requests)
+        self.assigned.update(slots)
+        for member in cluster.primaries:
+            if member.id != owner.id:
+                set_slots(cluster.client(member), slots, "NODE", owner.id)
+        self._progress.add(slots=len(slots))
 
     def _require_no_hand_over(self, slots: set[int]) -> None:
         """Raises UnstableClusterError if an atomic migration is handing one of the slots over.

@@ -7,6 +7,7 @@ import json
 import pytest
 
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
+from starling.tools.admin.client import Client
 from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
@@ -133,12 +134,20 @@ def test_a_shard_that_refuses_writes_and_a_replica_that_could_return_are_named(s
     assert f"Resume or reconnect {at(shard.replica)}" in problem["remedies"][1]["action"]
 
 
-def test_a_lost_shard(starling):
+def test_a_lost_shard(starling, monkeypatch):
+    sizes, pipeline = [], Client.pipeline
+
+    def count_setslots(client, requests, **options):
+        sizes.append(sum("SETSLOT" in each for each in requests))
+        return pipeline(client, requests, **options)
+
+    monkeypatch.setattr(Client, "pipeline", count_setslots)
     shard = Shard()
     shard.primary.crash()
     shard.replica.crash()
     (command,) = solve(starling, shard, "no-successor", f"{at(shard.replica)} is down")
     assert command.endswith("--with-unreachable-primaries")
+    assert 0 < max(sizes) <= 32, "a long pipeline stalls the new owner"
 
 
 @pytest.mark.parametrize(("shards", "dead"), [(1, 1), (2, 1), (3, 2), (3, 3)])
