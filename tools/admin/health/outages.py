@@ -118,6 +118,13 @@ class _Outages:
             remedies.append(
                 self._takeover(best, action, "the writes that only they have, even acknowledged ones")
             )
+        else:
+            # Empty nodes would join through a spare, and wait for the same voters.
+            action = (
+                "If all their disks are lost, stop and empty the remaining nodes too, start all nodes to "
+                "found a new cluster, and restore a backup"
+            )
+            remedies.append(Remedy(action, may_lose="all writes since the backup"))
         return NO_MAJORITY.found(dead, text, *remedies)
 
     def _too_few_disks(self, absent: Sequence[str], unsaved: Sequence[MemberStatus]) -> Finding:

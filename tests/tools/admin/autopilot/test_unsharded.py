@@ -38,6 +38,15 @@ def test_status_needs_an_operator_only_when_most_voters_are_down(starling):
     assert cluster.owner().call("DBSIZE") == 1
 
 
+def test_status_advises_a_new_cluster_if_only_a_spare_is_left(starling):
+    cluster = stable(4)
+    for host in list(cluster.voters()):
+        host.crash()
+    cluster.run(60_000)
+    (spare,) = cluster.alive()
+    assert "stop and empty the remaining nodes too" in starling(cluster, f"status {at(spare)}").out
+
+
 def test_status_and_check_report_an_unfinished_import(starling):
     cluster = stable()
     cluster.primary.call("FLUSHALL")
