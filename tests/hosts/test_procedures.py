@@ -112,6 +112,15 @@ def test_replace_a_disk_and_then_every_disk(site):
     assert before.isdisjoint(member_ids(site))
 
 
+@on("durable-3", "cache-3")
+def test_replace_a_full_disk(site):
+    before = member_ids(site)
+    fill_disks(site, "b")
+    site.follow(REPLACE, "Replace a disk")
+    assert len(member_ids(site) - before) == 1
+    assert not site.missing()
+
+
 @pytest.mark.parametrize(
     ("blank_site", "state"), [("durable-3", "dead"), ("cache-6", "running")], indirect=["blank_site"]
 )
