@@ -1,6 +1,7 @@
 """Takes the snippets of clients and libraries from docs/applications.md."""
 
 import re
+import shlex
 
 from tests.support import manual
 
@@ -12,3 +13,10 @@ def snippet(title, *, sharded):
     title = re.search(rf"(?im)^### ({title})$", (manual.DOCS / PAGE).read_text())[1]
     (code,) = manual.code_blocks(manual.section(PAGE, title), "(?:python|js)")
     return code if sharded else re.sub(r".* sharded only\n", "", code)
+
+
+def restricted_url(cluster):
+    """Adds the page's user to a cluster of `starling.testing`, and returns the URL that logs in as it."""
+    (command,) = manual.code_blocks((manual.DOCS / PAGE).read_text(), "sh")
+    cluster.client().execute_command("ACL SETUSER", *shlex.split(command.partition("a:7000")[2]))
+    return cluster.url.replace("://", "://app:PASSWORD@")

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from starling.testing import Cluster
-from tests.apps.snippets import snippet
+from tests.apps.snippets import restricted_url, snippet
 from tests.apps.test_apps import PROGRAMS, javascript_environment
 from tests.apps.test_one_address import SETTINGS
 from tests.apps.test_unsharded import Application, run_across
@@ -65,20 +65,20 @@ def split_transactions(cluster, *, allowed):
 def test_python_snippets(cluster, sharded, title):
     split_transactions(cluster, allowed=sharded and title == "django-redis")
     code = snippet(title, sharded=sharded) + USES[title]
-    output_of(sys.executable, "-c", code, env=os.environ | {"REDIS_URL": cluster.url})
+    output_of(sys.executable, "-c", code, env=os.environ | {"REDIS_URL": restricted_url(cluster)})
 
 
 @on_both
 def test_redlock(cluster, sharded):
     code = snippet("Redlock", sharded=sharded) + USE_REDLOCK
-    output_of("node", "-e", code, env=javascript_environment() | {"REDIS_URL": cluster.url})
+    output_of("node", "-e", code, env=javascript_environment() | {"REDIS_URL": restricted_url(cluster)})
 
 
 @on_both
 def test_celery_runs_chains_and_chords(cluster, sharded, tmp_path):
     split_transactions(cluster, allowed=False)
     (tmp_path / "snippet.py").write_text(snippet("Celery", sharded=sharded))
-    environment = os.environ | {"REDIS_URL": cluster.url, "PYTHONPATH": str(tmp_path)}
+    environment = os.environ | {"REDIS_URL": restricted_url(cluster), "PYTHONPATH": str(tmp_path)}
     output_of(sys.executable, PROGRAMS / "celery_tasks.py", "snippet", env=environment)
 
 
@@ -86,7 +86,7 @@ def test_celery_runs_chains_and_chords(cluster, sharded, tmp_path):
 @pytest.mark.parametrize("name", ["rq", "arq"])
 def test_rq_and_arq_need_an_unsharded_cluster(cluster, sharded, name, tmp_path):
     split_transactions(cluster, allowed=sharded)
-    with Application(name, cluster.url, tmp_path) as app:
+    with Application(name, restricted_url(cluster), tmp_path) as app:
         app.start_worker()
         app.send(1, 2, 3)
         app.wait("the outcome", lambda: not app.unfinished([1, 2, 3]) or "slot" in app.log().lower())
@@ -100,4 +100,5 @@ def test_jobs_finish_through_one_address_across_a_killed_primary(name, tmp_path)
     with Cluster(replicas=1, **settings) as cluster:
         victim = cluster.primary_of(queue)
         entry = next(node for node in cluster.primaries() if node is not victim)
-        run_across(victim.kill, name, f"redis://{entry.host}:{entry.standalone_port}", tmp_path, sharded=True)
+        url = f"{restricted_url(cluster).partition('@')[0]}@{entry.host}:{entry.standalone_port}"
+        run_across(victim.kill, name, url, tmp_path, sharded=True)
