@@ -9,7 +9,13 @@ from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.slots import ranges
 from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
 from starling.tools.admin.migration.fix import fix
-from tests.tools.admin.fake_cluster import CountingProgress, FakeCluster, three_primaries, with_replicas
+from tests.tools.admin.fake_cluster import (
+    CountingProgress,
+    FakeClient,
+    FakeCluster,
+    three_primaries,
+    with_replicas,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -59,6 +65,19 @@ def test_an_importer_without_keys_is_closed(fake) -> None:
     fixed(fake)
     assert len(fake.nodes[1].keys[0]) == 5
     assert 0 in fake.nodes[1].slots
+
+
+def test_many_open_slots_are_closed_in_short_pipelines(fake, monkeypatch) -> None:
+    sizes, pipeline = [], FakeClient.pipeline
+
+    def count_setslots(client, requests, **options):
+        sizes.append(sum("SETSLOT" in each for each in requests))
+        return pipeline(client, requests, **options)
+
+    monkeypatch.setattr(FakeClient, "pipeline", count_setslots)
+    fake.nodes[3].importing = dict.fromkeys(range(300), fake.nodes[1].id)
+    fixed(fake)
+    assert [size for size in sizes if size] == [256, 44]
 
 
 def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:

@@ -32,7 +32,10 @@ REPLY_TIMEOUT_S = TIMEOUT_MS / 1000 + 5
 
 def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
     """Sends CLUSTER SETSLOT for each slot. Raises ServerError or UnreachableError."""
-    client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in slots])
+    # The node saves each change, so one pipeline for thousands of slots could outlast our timeout.
+    for start in range(0, len(slots), SLOTS_AT_ONCE_MAX):
+        batch = slots[start : start + SLOTS_AT_ONCE_MAX]
+        client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in batch])
 
 
 def migrate_command(cluster: Cluster, database: int, source: Member, target: Member) -> list[Arg]:
