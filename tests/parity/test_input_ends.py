@@ -17,6 +17,7 @@ from random import Random
 
 import pytest
 
+from starling.cluster.node.clients.registry import GAVE_UP_MS
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Cluster, Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
@@ -155,6 +156,12 @@ def is_pause_a_stall(port, case):
     return case.obstacle == "pause" and len(port.admins) > 1
 
 
+def may_drop_the_rest(port, case):
+    """One address drops the rest of a pipeline whose client has timed out on a shard that stays stalled."""
+    has_timed_out = case.end == "close" and case.end_after_ms >= GAVE_UP_MS
+    return len(port.admins) > 1 and has_timed_out and case.obstacle in ("script", "stall")
+
+
 def play(port, case):
     """Returns the replies that the client has read."""
     port.other.ask(*SET_UP)
@@ -207,7 +214,12 @@ def check(port, case, redis):
     if case.end == "close":  # The last requests may still be on their way between nodes.
         with suppress(TimeoutError, WaitTimeoutError):
             port.until("the effects", lambda: effects_on(port) == expected_effects)
-    assert effects_on(port) == expected_effects
+    effects = effects_on(port)
+    if effects != expected_effects and may_drop_the_rest(port, case):
+        shorter = (replace(on_redis, tail=case.tail[:size], cut_bytes=0) for size in range(1, len(case.tail)))
+        assert any(effects == redis(each)[1] for each in shorter), "the requests that ran are no prefix"
+    else:
+        assert effects == expected_effects
 
 
 def check_seeds(port, seeds, redis):
