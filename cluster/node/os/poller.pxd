@@ -56,7 +56,7 @@ cdef class SocketLink(LinkOutput):
     cdef int _descriptor, _reads_max, _watched
     cdef list _queue
     cdef Py_ssize_t _queued_bytes, _taken_bytes
-    cdef bint _is_full, _is_ending, _will_retry
+    cdef bint _is_full, _is_ending, _has_peer_closed, _will_retry
 
     cpdef write(self, object data)
     cpdef Py_ssize_t unsent_bytes(self) except -1

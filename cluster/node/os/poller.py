@@ -314,7 +314,7 @@ class SocketLink(LinkOutput):
         self._queued_bytes = 0
         self._taken_bytes = 0
         """The number of bytes already sent from the first item in the queue."""
-        self._is_full = self._is_ending = self._will_retry = False
+        self._is_full = self._is_ending = self._has_peer_closed = self._will_retry = False
         while len(poller.links) <= self._descriptor:
             poller.links.append(None)
         self._watch(_READING)
@@ -394,7 +394,7 @@ class SocketLink(LinkOutput):
 
     def is_closing(self) -> bool:
         """Asks the kernel, because the end may wait behind other input, or later in this batch."""
-        return self._is_ending or has_hung_up(self._descriptor)
+        return self._is_ending or self._has_peer_closed or has_hung_up(self._descriptor)
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.
@@ -514,6 +514,7 @@ class SocketLink(LinkOutput):
         """Closes the connection after the peer has shut down its sending side, as Redis does. A handler that
         implements peer_closed() is notified instead, and closes it itself.
         """
+        self._has_peer_closed = True
         self.pause_reading()
         # isinstance() with the HalfCloseEndpoint protocol would cost as much as accepting the connection.
         getattr(self._endpoint, "peer_closed", self.close)()

@@ -11,7 +11,6 @@ cdef class TlsLink(SocketLink):
     cdef public bint has_timed_out, is_connected
     cdef object _incoming, _outgoing, _tls, _failure, _timer
     cdef object _read_plain, _write_plain, _write_incoming, _read_outgoing
-    cdef bint _has_peer_closed
     cdef bytes _encrypted
     cdef Py_ssize_t _encrypted_of_bytes
 

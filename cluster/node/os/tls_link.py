@@ -55,7 +55,7 @@ class TlsLink(SocketLink):
         self._write_incoming, self._read_outgoing = self._incoming.write, self._outgoing.read
         # This registers the link with the poller, so it comes after the calls that can fail.
         SocketLink.__init__(self, poller, sock, peer_name, endpoint, reads_max)
-        self.is_connected = self._has_peer_closed = self.has_timed_out = False
+        self.is_connected = self.has_timed_out = False
         self._failure = ""
         self._encrypted = b""
         self._encrypted_of_bytes = 0
@@ -79,9 +79,6 @@ class TlsLink(SocketLink):
         SocketLink.resume_reading(self)
         if self._has_peer_closed:
             self._poller.loop.call_soon(self._close_unless_paused)
-
-    def is_closing(self) -> bool:
-        return self._has_peer_closed or SocketLink.is_closing(self)
 
     def _received(self, data: bytes) -> None:
         if self._is_ending:

@@ -259,7 +259,6 @@ def test_is_closing_sees_an_end_that_has_not_been_read(handler, peer, end):
     assert not handler.data
 
 
-@needs_pollrdhup
 def test_is_closing_holds_after_the_end_has_been_read(handler, peer):
     peer.half_close()
     peer.until(lambda: handler.input_at_end)
