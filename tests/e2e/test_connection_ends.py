@@ -250,7 +250,10 @@ def test_a_hand_over_delivers_a_long_reply_to_a_client_that_goes_on_sending() ->
         successor = next(each for each in cluster.nodes if each is not owner)
         redis.Redis(successor.host, successor.port).execute_command("CLUSTER FAILOVER")
         until("the demotion", lambda: admin.info().get("master_link_status") == "up")
+        size = len(b"1000000\r\n%b\r\n" % job)
         for worker in workers:
             worker.sendall(b"PING\r\n")
             with worker, worker.makefile("rb") as reply:
-                assert len(reply.read()) == len(b"1000000\r\n%b\r\n" % job)
+                assert len(reply.read(size)) == size
+                with suppress(ConnectionResetError):  # The node may close before it has read the PING.
+                    assert not reply.read()
