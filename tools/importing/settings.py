@@ -49,7 +49,8 @@ class SettingsCopy:
         for kind, name, theirs, ours in _differences(old, new):
             is_kept = kind == DIRECTIVE and _stays(name, old.values[DIRECTIVE])
             values = describe(kind, name, {"the source": theirs, "the target": ours}, secrets)
-            self._report(f"{title(kind, name)} differs: {values}{' (never copied)' if is_kept else ''}")
+            note = " (will not be copied)" if is_kept else ""
+            self._report(f"{title(kind, name)} differs: {values}{note}")
             if not is_kept:
                 found[kind, name] = theirs
         if self._is_wanted:

@@ -338,7 +338,7 @@ def test_users_and_settings_are_shown_and_copied_on_request(old, starling, befor
         )
         shown = starling(*args, code=1)
         policy = "maxmemory-policy differs: allkeys-lru on the source; noeviction on the target"
-        assert f"{policy} (never copied)" in shown
+        assert f"{policy} (will not be copied)" in shown
         old.run("CONFIG SET maxmemory 1gb")
         assert f"{policy}\n" in starling(*args, code=1)
         assert all(text in shown for text in ("user app differs", "user default differs", "--with-settings"))
