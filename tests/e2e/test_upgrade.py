@@ -37,6 +37,7 @@ class MixedCluster(RunningCluster):
         self._old_command = releases.node_command(release)
         super().__init__(folder, command=self._old_command, **OPTIONS | options)
         self.upgraded = set()
+        self._release, self._id_checks, self._asked_early = release, 0, set()
         self._failover_gap_s = NODE_TIMEOUT_S if options.get("cluster-write-acks", "0") != "0" else 0
         self._next_failover_s = 0.0
 
@@ -66,6 +67,7 @@ class MixedCluster(RunningCluster):
         self.restart(port)
         self.wait_until_ok()
         until("the new nodes to count the old ones", self._are_old_nodes_counted)
+        self._id_checks += int(self.info(port).get("cluster_stats_messages_id-check_sent", 0))
 
     def _prepare_downgrade(self, folder):
         """Moves the AOF away, and checks that the old release could load it.
@@ -90,9 +92,12 @@ class MixedCluster(RunningCluster):
         return cluster_info(self.client(port))
 
     def check_bus(self, port):
-        info = self.info(port)
-        assert info["cluster_stats_frames_malformed"] == "0"
-        assert "Bad frame" not in self.log(port)
+        """Release 0.2 rejects IdCheck, which it gets only if it is slow to answer a node that starts."""
+        if malformed := int(self.info(port)["cluster_stats_frames_malformed"]):
+            assert self._release == releases.FIRST_COMPATIBLE and port not in self.upgraded
+            assert malformed <= self._id_checks
+            self._asked_early.add(port)
+        assert port in self._asked_early or "Bad frame" not in self.log(port)
 
     def check_publish(self, *ports):
         """Asserts that Pub/Sub messages pass in both directions between two nodes."""
