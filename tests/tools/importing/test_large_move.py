@@ -5,7 +5,6 @@ of a backup and a restore under the same load.
 """
 
 import os
-import subprocess
 import sys
 from collections import Counter
 from contextlib import closing
@@ -17,6 +16,7 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import NO_AUTH, Clients, ServerError, as_dict
 from starling.tools.admin.common.slots import even_shares
 from tests.e2e.cluster import RunningCluster
+from tests.support.process import output_of
 from tests.support.waiting import repeating, until
 from tests.tools.importing.sides import HOST, Side, mixed_writes, redis_cluster
 
@@ -29,16 +29,22 @@ pytestmark = [
 
 WRITES_PER_S = 5000
 TAGS = [f"tag{number}" for number in range(100)]
-TOOL = "import sys; from starling.tools.cli import main; sys.exit(main(sys.argv[1:]))"
+# The tool reports its own peak, because a child's ru_maxrss starts at the size of its parent.
+TOOL = """
+import os, sys
+from starling.cluster.node.os.system import peak_bytes_of
+from starling.tools.cli import main
+status = main(sys.argv[1:])
+print(peak_bytes_of(os.getpid()))
+sys.exit(status)
+"""
 
 
 def run_tool(*args):
     """Returns the seconds that a subcommand took, and its peak memory in MB."""
     began_s = monotonic()
-    with subprocess.Popen([sys.executable, "-c", TOOL, *args]) as tool:
-        _, status, usage = os.wait4(tool.pid, 0)
-    assert status == 0
-    return monotonic() - began_s, usage.ru_maxrss / 1000
+    output = output_of(sys.executable, "-c", TOOL, *args, timeout_s=3600)
+    return monotonic() - began_s, int(output.split()[-1]) / 1e6
 
 
 class Load:
