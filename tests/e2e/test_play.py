@@ -57,6 +57,7 @@ def page_data(*, scenes: int, scene: Playing | None = None, doing: str = "") -> 
 
 
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (1400, 900), (1400, 1000), (1920, 900)])
+@pytest.mark.ci_cases(1)
 def test_gossip_and_fault_controls_are_visible(width: int, height: int) -> None:
     with fed(viewport={"width": width, "height": height}) as (feed, page):
         feed.publish(page_data(scenes=5) | {"findings": [NODE_FAILED.found((), "a node").as_json()] * 5})

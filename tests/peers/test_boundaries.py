@@ -73,6 +73,7 @@ def node(launch: Launch) -> ServerProcess:
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, *PEERS])
+@pytest.mark.ci_cases(2)
 def test_every_boundary_travels_both_ways(
     kind: str, launch: Launch, node: ServerProcess, tmp_path: Path
 ) -> None:

@@ -185,6 +185,7 @@ def written_shard(**settings):
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
+@pytest.mark.ci_cases(1)
 def test_a_full_sync(load):
     shard = written_shard(repl_diskless_load=load)
     host = shard.replica
@@ -204,6 +205,7 @@ def test_marking_a_node_as_failed():
 
 
 @pytest.mark.parametrize("index", [0, 1])
+@pytest.mark.ci_cases(1)
 def test_an_election(index):
     shard = written_shard()
     host = shard.replicas[index]

@@ -169,6 +169,7 @@ def test_unfit_sides_are_refused(old, launch, target, starling):
     "step",
     ["CLIENT PAUSE", "CONFIG REWRITE", "CLUSTER IMPORT COMPLETE", "CLUSTER IMPORT END", "CLIENT UNPAUSE"],
 )
+@pytest.mark.ci_cases(2)
 def test_a_killed_tool_can_be_run_again(step, old, target, starling):
     args = ["import", old.address, target.address, "--yes"]
     assert subprocess.run([sys.executable, "-c", KILLED_AT, step, *args], timeout=120).returncode == -9

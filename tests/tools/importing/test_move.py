@@ -96,6 +96,7 @@ def promote(replica):
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, "redis-8.8", "valkey-9.1"])
+@pytest.mark.ci_cases(1)
 def test_a_cluster_moves_under_load_and_stays_closed(kind, launch, new, move, before, starling):
     old = redis_cluster(launch, kind)
     old.run("SETRANGE large 900000 x")

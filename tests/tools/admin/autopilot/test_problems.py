@@ -51,6 +51,7 @@ def takeover(*hosts):
 
 
 @pytest.mark.parametrize("acks", ["0", "1"])
+@pytest.mark.ci_cases(1)
 def test_no_operator_is_needed_during_an_ordinary_failover_and_restart(starling, acks):
     shard = Shard(replicas=2, cluster_write_acks=acks, **AOF)
     shard.write()
