@@ -118,7 +118,8 @@ $(RELEASE_STAGES): export STARLING_PARITY_COMMANDS ?= 5000
 $(RELEASE_STAGES): $(STAMP) peers
 RELEASE = --timeout=1800 --record=build/release/$@.json
 # Turns on the tests and cases that are otherwise skipped for their length.
-LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_BALANCE_LOAD_S=90 STARLING_IMPORT_KEYS=1000000
+LONG_BALANCING := STARLING_BALANCE_LOAD_S=90
+LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_IMPORT_KEYS=1000000 $(LONG_BALANCING)
 
 release-compiled: check-compiled
 	$(LONG_TESTS) $(PYTEST) -n $(WORKERS) $(RELEASE)
@@ -127,7 +128,7 @@ release-pure-python:
 	$(PURE_PYTHON) $(PYTEST) -n $(WORKERS) $(RELEASE)
 
 release-portable:
-	$(PORTABLE) $(PYTEST) -n 2 $(RELEASE) tests/e2e
+	$(LONG_BALANCING) $(PORTABLE) $(PYTEST) -n 2 $(RELEASE) tests/e2e
 
 release-containers: check-compiled
 	STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 $(RELEASE) tests/containers
