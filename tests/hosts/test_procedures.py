@@ -187,6 +187,7 @@ def test_free_the_space_of_full_disks(site):
         fill_disks(site, site.names)
         if site.config == "cache":
             site.shell("starling call a:7000 BGSAVE")
+            wait_for_finding(site, "persistence-failing")
         until("a disk error", lambda: any("No space left" in site.log(name) for name in site.names))
         assert site.write() == (site.config == "cache")
         site.follow(*procedure, 1, 2)

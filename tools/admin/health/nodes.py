@@ -1,4 +1,4 @@
-"""Finds the members that are down, loading or sick, or that we cannot ask."""
+"""Finds the members that are down, loading, sick or unable to save, or that we cannot ask."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.reports import ClusterReport, NodeReport
-from starling.tools.admin.health.sick_remedies import disk_remedies, disk_repair, script_remedies
+from starling.tools.admin.health.sick_remedies import disk_remedies, disk_repair, on_node, script_remedies
 from starling.tools.admin.nodes.sickness import ENDED_BY
 
 SICK_PRIMARY = Kind(
@@ -46,10 +46,16 @@ SICK_NODE = Kind(
     "A replica or spare cannot save writes, or a script blocks it",
     "Repair its disk or free some space, or end the script",
 )
+PERSISTENCE_FAILING = Kind(
+    "persistence-failing",
+    Severity.WARNING,
+    "A node's last snapshot or AOF rewrite has failed, but that does not stop its writes",
+    "Fix the cause that its log gives, such as a full disk or too little memory, and save again",
+)
 NOT_READY = Kind(
     "not-ready",
     Severity.WARNING,
-    "A node's `/ready` answers 503, and no other finding names that node",
+    "A node's `/ready` answers 503, and no other finding explains why",
     "Wait until it is ready before you restart another node; if that takes long, see its log",
 )
 CERTIFICATE_REFUSED = Kind(
@@ -74,7 +80,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
     if report.status.state == "founding":
         return []
-    named = {node_id for each in others for node_id in each.nodes}
+    causes = (each for each in others if each.kind not in (PERSISTENCE_FAILING, CERTIFICATE_REFUSED))
+    named = {node_id for each in causes for node_id in each.nodes}
     return [
         NOT_READY.found([member], f"{member.name} is not ready: {reason}")
         for member in report.members
@@ -107,8 +114,10 @@ def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]
         )
     if member.sickness:
         yield _sick(report, member)
-    elif "cluster_node_health" not in node.fields:
-        yield from _misconf(member, node)
+    elif "cluster_node_health" not in node.fields and (misconf := [*_misconf(member, node)]):
+        yield from misconf
+    else:
+        yield from _failed_saves(member, node)
     if reason := node.fields.get("tls_reload_error", "").rstrip("."):
         yield CERTIFICATE_REFUSED.found(
             [member], f"{member.name} keeps its previous TLS certificate: {reason}"
@@ -133,6 +142,16 @@ def _misconf(member: MemberStatus, node: NodeReport) -> Iterator[Finding]:
         yield (SICK_PRIMARY if member.slots else SICK_NODE).found(
             [member], f"{member.name} is sick: {cause}", disk_repair(member, needs_save=needs_save)
         )
+
+
+def _failed_saves(member: MemberStatus, node: NodeReport) -> Iterator[Finding]:
+    """INFO keeps an error after snapshots or the AOF have been turned off, when it no longer matters."""
+    if node.directive("save") and node.fields.get("rdb_last_bgsave_status") == "err":
+        text = f"the last snapshot of {member.name} has failed, so its RDB file is outdated or missing"
+        yield PERSISTENCE_FAILING.found([member], text, command=on_node(member, "BGSAVE SCHEDULE"))
+    if node.number("aof_enabled") and node.fields.get("aof_last_bgrewrite_status") == "err":
+        text = f"the last AOF rewrite of {member.name} has failed, so its AOF keeps growing or is incomplete"
+        yield PERSISTENCE_FAILING.found([member], text, command=on_node(member, "BGREWRITEAOF"))
 
 
 def _sick(report: ClusterReport, member: MemberStatus) -> Finding:

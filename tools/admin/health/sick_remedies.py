@@ -45,7 +45,7 @@ def disk_remedies(
 
 def disk_repair(member: MemberStatus, *, needs_save: bool) -> Remedy:
     if needs_save:
-        return Remedy("Repair its disk or free some space, and save again", _on(member, "BGSAVE"))
+        return Remedy("Repair its disk or free some space, and save again", on_node(member, "BGSAVE"))
     return Remedy("Repair its disk or free some space; the node then recovers by itself")
 
 
@@ -70,7 +70,7 @@ def _first_aid(primary: MemberStatus, node: NodeReport, health: str) -> Iterator
 
 def script_remedies(primary: MemberStatus, ended_by: str, synced: Sequence[MemberStatus]) -> Iterator[Remedy]:
     if ended_by.endswith("KILL"):
-        yield Remedy("End the script, which has not written", _on(primary, ended_by))
+        yield Remedy("End the script, which has not written", on_node(primary, ended_by))
         return
     if not ended_by:  # Release 1.0 does not say whether the script has written.
         yield Remedy("If the script has not written, end it with SCRIPT KILL or FUNCTION KILL")
@@ -82,9 +82,9 @@ def script_remedies(primary: MemberStatus, ended_by: str, synced: Sequence[Membe
         "any that no replica has received" if synced else "all that are neither in its files nor on a replica"
     )
     action = "If the script will not end, stop the node, and then start it again"
-    yield Remedy(action, _on(primary, "SHUTDOWN NOSAVE"), f"the script's writes, and {others}")
+    yield Remedy(action, on_node(primary, "SHUTDOWN NOSAVE"), f"the script's writes, and {others}")
 
 
-def _on(member: MemberStatus, command: str) -> str:
+def on_node(member: MemberStatus, command: str) -> str:
     host, port = member.address
     return f"redis-cli -h {host} -p {port} {command}"

@@ -201,6 +201,22 @@ def test_a_node_whose_save_has_failed(starling, role, code):
     operator.sees_gone(code)
 
 
+@pytest.mark.parametrize("command", ["BGSAVE SCHEDULE", "BGREWRITEAOF"])
+def test_a_failed_save_that_stops_no_write(starling, command):
+    shard = Shard(stop_writes_on_bgsave_error="no", appendonly="yes")
+    operator, host = Operator(starling, shard), shard.primary
+    host.call("CONFIG", "SET", "save", "3600 1")
+    host.disk.fault = "full"
+    host.call(*command.split())
+    shard.run(200)
+    host.disk.fault = None
+    shard.run(1000)
+    (remedy,) = operator.sees("persistence-failing", at(host))["remedies"]
+    assert remedy["command"].endswith(f"{host.host} -p {PORT} {command}")
+    host.call(*command.split())
+    operator.sees_gone("persistence-failing")
+
+
 def test_a_node_with_another_password(starling):
     shard = Shard()
     operator, admin = Operator(starling, shard), shard.client(shard.replica.host)

@@ -30,7 +30,6 @@ def codes(primary, replica, directives):
     [
         (SAVE_FAILED, SAVES, True),
         (SAVE_FAILED, SAVES | {"save": ""}, False),
-        (SAVE_FAILED, SAVES | {"stop-writes-on-bgsave-error": "no"}, False),
         ({"rdb_last_bgsave_status": "ok"}, SAVES, False),
         ({"aof_enabled": "1", "aof_last_write_status": "err"}, {}, True),
         ({"aof_enabled": "0", "aof_last_write_status": "err"}, {}, False),
@@ -38,6 +37,19 @@ def codes(primary, replica, directives):
 )
 def test_a_node_that_replies_misconf_is_sick(fields, directives, is_sick):
     assert codes(fields, fields, directives) == (["sick-primary", "sick-node"] if is_sick else [])
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        (SAVE_FAILED, ["persistence-failing"]),
+        (SAVE_FAILED | {"cluster_not_ready": "it is stopping"}, ["persistence-failing", "not-ready"]),
+        ({"aof_enabled": "1", "aof_last_bgrewrite_status": "err"}, ["persistence-failing"]),
+        ({"aof_enabled": "0", "aof_last_bgrewrite_status": "err"}, []),
+    ],
+)
+def test_a_failed_save_that_stops_no_write_is_a_warning(fields, expected):
+    assert codes(fields, {}, SAVES | {"stop-writes-on-bgsave-error": "no"}) == expected
 
 
 @pytest.mark.parametrize(
