@@ -447,7 +447,8 @@ def fix(
         bool,
         typer.Option(
             "--with-unreachable-primaries",
-            help="Also reassign the slots of unreachable primaries. The keys in those slots are lost.",
+            help="Also reassign the slots of the primaries that are unreachable at the start. Their keys are "
+            "lost. A replica that still has keys must be promoted or stopped first.",
         ),
     ] = False,
     on_conflict: Annotated[

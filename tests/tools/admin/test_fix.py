@@ -10,6 +10,7 @@ from starling.tools.admin.common.slots import ranges
 from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
 from starling.tools.admin.migration.fix import fix
 from tests.tools.admin.fake_cluster import (
+    HOST,
     CountingProgress,
     FakeClient,
     FakeCluster,
@@ -276,6 +277,47 @@ def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(fake, f
     assert not fake.sent("CLUSTER SETSLOT")
     fix(fake.cluster(1), CountingProgress(), messages.append, with_unreachable_primaries=True)
     assert owned <= fake.nodes[1].slots | fake.nodes[3].slots
+
+
+def force(fake):
+    fix(fake.cluster(1), CountingProgress(), print, with_unreachable_primaries=True)
+
+
+def test_a_primary_that_dies_during_a_forced_repair_keeps_its_slots(fake, no_retries):
+    fake.nodes[3].is_down = True
+    owned = set(fake.nodes[2].slots)
+
+    def die_at_first_setslot(port, line):
+        fake.nodes[2].is_down |= "SETSLOT" in line
+
+    fake.before = die_at_first_setslot
+    with pytest.raises(AdminError, match=r":2 .*owns slots and can't be reached"):
+        force(fake)
+    assert owned.isdisjoint(fake.nodes[1].slots)
+
+
+@pytest.mark.parametrize("role", ["owner", "migration target"])
+@pytest.mark.parametrize("then", ["promoted", "stopped", "emptied"])
+def test_a_primary_is_not_given_up_while_its_replica_has_keys(no_retries, role, then):
+    fake, slot = (with_replicas(), 6000) if role == "owner" else (opened(with_replicas(), 2, [2], []), 0)
+    primary, replica = fake.nodes[2], fake.nodes[5]
+    fake.nodes[3].slots |= primary.slots - {slot}
+    primary.slots &= {slot}
+    primary.is_down = True
+    primary.keys = replica.keys = {slot: {b"k": b"v"}}
+    with pytest.raises(AdminError, match=f"Its replica {HOST}:5 still has keys"):
+        force(fake)
+    assert not fake.sent("CLUSTER SETSLOT")
+    if then == "promoted":
+        fake.fail_over(2, keeps_marks=True)
+    elif then == "stopped":
+        replica.is_down = True
+    else:
+        replica.keys = {}
+    force(fake)
+    (owner,) = (each for each in fake.nodes.values() if slot in each.slots and not each.is_down)
+    assert not owner.migrating
+    assert (b"k" in owner.keys.get(slot, {})) == (then == "promoted")
 
 
 def test_uncovered_slots_avoid_primaries_that_reject_writes(fake) -> None:

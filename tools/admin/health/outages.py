@@ -173,7 +173,7 @@ class _Outages:
     def _last_resort(self, primary: MemberStatus) -> Remedy:
         if not (replicas := self._report.live_replicas(primary)):
             command = f"starling fix {self._report.entry} --with-unreachable-primaries"
-            loss = "all keys of every primary that is still unreachable"
+            loss = "all keys of every shard that is still unreachable"
             action = "If a whole shard is lost for good, run any takeover above and then give up its slots"
             return Remedy(action, command, loss)
         best = self._best(replicas)

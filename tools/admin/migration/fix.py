@@ -12,13 +12,13 @@ until a round finds nothing to do. Atomic migrations need no repair, and are lef
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import combinations, islice
 
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo
 from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError, ServerError
+from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.common.progress import MoveProgress
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.members.form import view
@@ -27,7 +27,7 @@ from starling.tools.admin.migration.exclusion import exclusive_operation
 from starling.tools.admin.migration.migrations import cluster_migrations
 from starling.tools.admin.migration.retry import UnstableClusterError, require_serving, retry
 from starling.tools.admin.migration.transfer import SLOTS_AT_ONCE, Transfer, set_slots
-from starling.tools.admin.nodes.keyspace import count_in_slots
+from starling.tools.admin.nodes.keyspace import count_in_slots, database_sizes
 from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.admin.nodes.topology import Cluster, Member
 
@@ -54,17 +54,20 @@ def fix(
     failovers during the repair.
 
     Raises ConflictError, after repairing all other slots, if a key has different values on two nodes. Raises
-    AdminError if another `starling` process is moving slots, or if a slot owner is unreachable and
-    `with_unreachable_primaries` is not set.
+    AdminError if another `starling` process is moving slots, or if a slot owner is unreachable.
+
+    `with_unreachable_primaries` gives up the primaries that are unreachable at the start, unless a reachable
+    replica has their keys. The operator has not agreed to lose a shard that fails later.
     """
     with exclusive_operation(cluster, "repair"):
         cluster.reload()
-        if not with_unreachable_primaries and (reason := _owner_down(cluster, [*cluster.absent.values()])):
+        given_up = {each.id for each in _unreachable(cluster) if with_unreachable_primaries}
+        if reason := _owner_down(cluster, cluster.absent.values(), given_up):
             raise AdminError(reason)
         if with_unreachable_primaries and cluster.absent:
             _forget_lost_partners(cluster, report)
         transfer = Transfer(cluster, progress, on_conflict=on_conflict)
-        repair = _Repair(cluster, transfer, progress, report, with_unreachable_primaries)
+        repair = _Repair(cluster, transfer, progress, report, given_up)
         retry(cluster, repair.run, lambda: transfer.work_done + len(repair.assigned))
         if transfer.conflicts:
             raise ConflictError(list(transfer.conflicts.values()), cluster.entry)
@@ -94,13 +97,13 @@ def _forget_lost_partners(cluster: Cluster, report: Report) -> None:
 
 class _Repair:
     def __init__(
-        self, cluster: Cluster, transfer: Transfer, progress: MoveProgress, report: Report, forced: bool
+        self, cluster: Cluster, transfer: Transfer, progress: MoveProgress, report: Report, given_up: set[str]
     ) -> None:
         self._cluster = cluster
         self._transfer = transfer
         self._progress = progress
         self._report = report
-        self._forced = forced
+        self._given_up = given_up
         self._watched: set[int] = set()
         """Every slot that this repair has seen MIGRATING or IMPORTING, or unowned with keys on several nodes.
         Slots stay in this set because a node can lose its IMPORTING state and still hold keys of the slot.
@@ -158,8 +161,7 @@ class _Repair:
         could give that node a new config epoch, and its stale claim would then win over the new primary's.
         """
         cluster = self._cluster
-        listed = [member for members in cluster.views.values() for member in members]
-        if not self._forced and (reason := _owner_down(cluster, listed)):
+        if reason := _owner_down(cluster, _unreachable(cluster), self._given_up):
             raise UnstableClusterError(reason)
         for one, other in combinations(cluster.primaries, 2):
             for slot in one.slots & other.slots:
@@ -217,10 +219,10 @@ class _Repair:
         node_id = named if named in by_id else self._successors.get(named, named)
         if node_id in by_id:
             node_id = by_id[node_id].primary_id or node_id
-        if node_id in cluster.absent and not self._forced:
+        if (gone := cluster.absent.get(node_id)) and (advice := _advice_for(cluster, gone, self._given_up)):
             raise UnstableClusterError(
-                f"slot {slot} is migrating to {cluster.absent[node_id].title}, which can't be reached and "
-                "may have some of its keys: start it. --with-unreachable-primaries continues without them"
+                f"slot {slot} is migrating to {gone.title}, which can't be reached and may have some of its "
+                f"keys: {advice}"
             )
         target = by_id.get(node_id)
         if target and not target.is_primary:
@@ -335,19 +337,36 @@ class _Repair:
         self._require_unchanged()
 
 
-def _owner_down(cluster: Cluster, listed: Sequence[Member]) -> str:
-    """Returns an error message if a slot owner is unreachable, or "" if all are reachable.
+def _unreachable(cluster: Cluster) -> list[Member]:
+    """Returns the unreachable nodes as each reachable node lists them, because the views can differ."""
+    return [each for members in cluster.views.values() for each in members if each.id not in cluster.views]
+
+
+def _owner_down(cluster: Cluster, unreachable: Iterable[Member], given_up: set[str]) -> str:
+    """Returns an error message if the repair must wait for one of these nodes, or else "".
 
     The slots of a primary that is down appear to have no owner. Reassigning them would lose the data on that
     primary and on its replicas, which may be about to take over.
     """
-    for member in listed:
-        if member.slots and member.id not in cluster.views:
-            return (
-                f"{member.title} owns slots and can't be reached: wait for its replica to take over, or "
-                "start it. --with-unreachable-primaries gives its slots to others, and their keys are lost"
-            )
+    for member in unreachable:
+        if member.slots and (advice := _advice_for(cluster, member, given_up)):
+            return f"{member.title} owns slots and can't be reached: {advice}"
     return ""
+
+
+def _advice_for(cluster: Cluster, primary: Member, given_up: set[str]) -> str:
+    """Returns what to do about an unreachable primary, or "" if the repair may go on without its keys."""
+    advice = "wait for its replica to take over, or start it"
+    for replica in cluster.replicas_of(primary):
+        if database_sizes(cluster.client(replica)):
+            return (
+                f"{advice}. Its replica {show(replica.address)} still has keys. If no replica is elected, "
+                "promote one with `starling failover REPLICA --takeover`. To give the keys up, stop the "
+                "replicas first"
+            )
+    if primary.id in given_up:
+        return ""
+    return f"{advice}. A new run with --with-unreachable-primaries goes on without it, and its keys are lost"
 
 
 def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
