@@ -68,17 +68,11 @@ def test_an_importer_without_keys_is_closed(fake) -> None:
     assert 0 in fake.nodes[1].slots
 
 
-def test_many_open_slots_are_closed_in_short_pipelines(fake, monkeypatch) -> None:
-    sizes, pipeline = [], FakeClient.pipeline
-
-    def count_setslots(client, requests, **options):
-        sizes.append(sum("SETSLOT" in each for each in requests))
-        return pipeline(client, requests, **options)
-
-    monkeypatch.setattr(FakeClient, "pipeline", count_setslots)
+def test_many_open_slots_are_closed_in_short_pipelines(fake, count_setslots) -> None:
+    sizes = count_setslots(FakeClient)
     fake.nodes[3].importing = dict.fromkeys(range(300), fake.nodes[1].id)
     fixed(fake)
-    assert [size for size in sizes if size] == [256, 44]
+    assert sizes == [256, 44]
 
 
 def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:
