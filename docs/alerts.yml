@@ -73,7 +73,9 @@ groups:
       - alert: ConnectionsRejected
         expr: increase(redis_rejected_connections_total[5m]) > 0
       - alert: PersistenceFailing
-        expr: redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0 or redis_aof_last_bgrewrite_status == 0
+        expr: >-
+          redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
+          or (redis_aof_last_bgrewrite_status == 0 and redis_aof_enabled == 1)
       - alert: NodeSick
         expr: starling_node_sick == 1
         annotations: {findings: sick-primary sick-node}
