@@ -448,7 +448,7 @@ def fix(
         typer.Option(
             "--with-unreachable-primaries",
             help="Also reassign the slots of the primaries that are unreachable at the start. Their keys are "
-            "lost. A replica that still has keys must be promoted or stopped first.",
+            "lost. A shard is not given up while one of its nodes runs and has keys.",
         ),
     ] = False,
     on_conflict: Annotated[

@@ -299,7 +299,7 @@ def test_a_primary_is_not_given_up_while_its_replica_has_keys(no_retries, role, 
     primary.slots &= {slot}
     primary.is_down = True
     primary.keys = replica.keys = {slot: {b"k": b"v"}}
-    with pytest.raises(AdminError, match=f"Its replica {HOST}:5 still has keys"):
+    with pytest.raises(AdminError, match="stop all nodes of its shard"):
         force(fake)
     assert not fake.sent("CLUSTER SETSLOT")
     if then == "promoted":
@@ -312,6 +312,22 @@ def test_a_primary_is_not_given_up_while_its_replica_has_keys(no_retries, role, 
     (owner,) = (each for each in fake.nodes.values() if slot in each.slots and not each.is_down)
     assert not owner.migrating
     assert (b"k" in owner.keys.get(slot, {})) == (then == "promoted")
+
+
+@pytest.mark.parametrize("port", [2, 5], ids=["primary", "replica"])
+@pytest.mark.parametrize("state", ["has keys", "is loading"])
+def test_a_node_that_has_returned_is_not_given_up_for_its_fail_flag(port, state, capsys):
+    fake = with_replicas()
+    for each in (2, 5):
+        fake.nodes[each].is_down, fake.nodes[each].flags = each != port, {"fail"}
+    if state == "has keys":
+        fake.nodes[port].keys = {6000: {b"k": b"v"}}
+    else:
+        fake.fail_once[port, "CLUSTER MYID"] = "LOADING Redis is loading the dataset in memory"
+    with pytest.raises(AdminError, match="stop all nodes of its shard"):
+        force(fake)
+    assert re.match(rf"{HOST}:{port} .* is running", capsys.readouterr().out)
+    assert not fake.sent("CLUSTER SETSLOT")
 
 
 def test_uncovered_slots_avoid_primaries_that_reject_writes(fake) -> None:

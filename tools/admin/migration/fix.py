@@ -12,30 +12,29 @@ until a round finds nothing to do. Atomic migrations need no repair, and are lef
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from itertools import combinations, islice
 
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo
 from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError, ServerError, show
+from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.progress import MoveProgress
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.members.form import view
+from starling.tools.admin.migration import lost_shards
 from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
 from starling.tools.admin.migration.exclusion import exclusive_operation
+from starling.tools.admin.migration.lost_shards import Report
 from starling.tools.admin.migration.migrations import cluster_migrations
 from starling.tools.admin.migration.retry import UnstableClusterError, require_serving, retry
 from starling.tools.admin.migration.transfer import SLOTS_AT_ONCE, Transfer, set_slots
-from starling.tools.admin.nodes.keyspace import count_in_slots, database_sizes
+from starling.tools.admin.nodes.keyspace import count_in_slots
 from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.admin.nodes.topology import Cluster, Member
 
-Report = Callable[[str], None]
 Holders = dict[int, list[Member]]
 """Maps each slot to the primaries that have keys in it, ordered from most keys to fewest."""
 
-_HAND_OVER_STATES = ("handoff", "committed")
 _ROUNDS_MIN = 8
 """The repair gives up after `_ROUNDS_MIN` + (number of primaries) passes over the slots. The limit grows with
 the cluster because a slot needs one pass for each node that has keys in it.
@@ -56,43 +55,21 @@ def fix(
     Raises ConflictError, after repairing all other slots, if a key has different values on two nodes. Raises
     AdminError if another `starling` process is moving slots, or if a slot owner is unreachable.
 
-    `with_unreachable_primaries` gives up the primaries that are unreachable at the start, unless a reachable
-    replica has their keys. The operator has not agreed to lose a shard that fails later.
+    `with_unreachable_primaries` gives up the shards that are lost at the start. The operator has not agreed
+    to lose one that fails later.
     """
     with exclusive_operation(cluster, "repair"):
         cluster.reload()
-        given_up = {each.id for each in _unreachable(cluster) if with_unreachable_primaries}
-        if reason := _owner_down(cluster, cluster.absent.values(), given_up):
+        given_up = lost_shards.find_lost(cluster, report) if with_unreachable_primaries else set()
+        if reason := lost_shards.owner_down(cluster, cluster.absent.values(), given_up):
             raise AdminError(reason)
-        if with_unreachable_primaries and cluster.absent:
-            _forget_lost_partners(cluster, report)
+        if given_up:
+            lost_shards.forget_lost_partners(cluster, given_up, report)
         transfer = Transfer(cluster, progress, on_conflict=on_conflict)
         repair = _Repair(cluster, transfer, progress, report, given_up)
         retry(cluster, repair.run, lambda: transfer.work_done + len(repair.assigned))
         if transfer.conflicts:
             raise ConflictError(list(transfer.conflicts.values()), cluster.entry)
-
-
-def _forget_lost_partners(cluster: Cluster, report: Report) -> None:
-    """Ends each hand-over whose source or target is lost with all its replicas.
-
-    The surviving side has a complete copy of the slots, but it must not serve them while the other side might
-    return. CLUSTER FORGET tells it that this will not happen.
-    """
-    ends = {
-        node_id
-        for each in cluster_migrations(cluster)
-        if each.state in _HAND_OVER_STATES
-        for node_id in (each.source_id, each.target_id)
-    }
-    for node_id in sorted(ends & cluster.absent.keys()):
-        lost = cluster.absent[node_id]
-        if "fail" in lost.flags and not cluster.replicas_of(lost):
-            report(f"{lost.title} was lost during a hand-over of slots, and is removed from the cluster")
-            for member in cluster.members:
-                with suppress(ServerError):  # It may have heard of the removal already.
-                    cluster.client(member).call("CLUSTER", "FORGET", node_id)
-            cluster.reload()
 
 
 class _Repair:
@@ -161,7 +138,7 @@ class _Repair:
         could give that node a new config epoch, and its stale claim would then win over the new primary's.
         """
         cluster = self._cluster
-        if reason := _owner_down(cluster, _unreachable(cluster), self._given_up):
+        if reason := lost_shards.owner_down(cluster, lost_shards.unreachable(cluster), self._given_up):
             raise UnstableClusterError(reason)
         for one, other in combinations(cluster.primaries, 2):
             for slot in one.slots & other.slots:
@@ -219,10 +196,10 @@ class _Repair:
         node_id = named if named in by_id else self._successors.get(named, named)
         if node_id in by_id:
             node_id = by_id[node_id].primary_id or node_id
-        if (gone := cluster.absent.get(node_id)) and (advice := _advice_for(cluster, gone, self._given_up)):
+        if (gone := cluster.absent.get(node_id)) and node_id not in self._given_up:
             raise UnstableClusterError(
                 f"slot {slot} is migrating to {gone.title}, which can't be reached and may have some of its "
-                f"keys: {advice}"
+                f"keys: {lost_shards.advice(cluster)}"
             )
         target = by_id.get(node_id)
         if target and not target.is_primary:
@@ -335,38 +312,6 @@ class _Repair:
                 if member.id in replicas and member.slots & slots:
                     raise UnstableClusterError(f"the shard of {member.title} is failing over")
         self._require_unchanged()
-
-
-def _unreachable(cluster: Cluster) -> list[Member]:
-    """Returns the unreachable nodes as each reachable node lists them, because the views can differ."""
-    return [each for members in cluster.views.values() for each in members if each.id not in cluster.views]
-
-
-def _owner_down(cluster: Cluster, unreachable: Iterable[Member], given_up: set[str]) -> str:
-    """Returns an error message if the repair must wait for one of these nodes, or else "".
-
-    The slots of a primary that is down appear to have no owner. Reassigning them would lose the data on that
-    primary and on its replicas, which may be about to take over.
-    """
-    for member in unreachable:
-        if member.slots and (advice := _advice_for(cluster, member, given_up)):
-            return f"{member.title} owns slots and can't be reached: {advice}"
-    return ""
-
-
-def _advice_for(cluster: Cluster, primary: Member, given_up: set[str]) -> str:
-    """Returns what to do about an unreachable primary, or "" if the repair may go on without its keys."""
-    advice = "wait for its replica to take over, or start it"
-    for replica in cluster.replicas_of(primary):
-        if database_sizes(cluster.client(replica)):
-            return (
-                f"{advice}. Its replica {show(replica.address)} still has keys. If no replica is elected, "
-                "promote one with `starling failover REPLICA --takeover`. To give the keys up, stop the "
-                "replicas first"
-            )
-    if primary.id in given_up:
-        return ""
-    return f"{advice}. A new run with --with-unreachable-primaries goes on without it, and its keys are lost"
 
 
 def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
