@@ -448,7 +448,8 @@ def fix(
         typer.Option(
             "--with-unreachable-primaries",
             help="Also reassign the slots of the primaries that are unreachable at the start. Their keys are "
-            "lost. A shard is not given up while one of its nodes runs and has keys.",
+            "lost, even if they return later. This is refused if a node of such a shard answers and has keys "
+            "at the start.",
         ),
     ] = False,
     on_conflict: Annotated[

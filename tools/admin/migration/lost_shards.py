@@ -61,9 +61,9 @@ def owner_down(cluster: Cluster, down: Iterable[Member], given_up: set[str]) -> 
 def advice(cluster: Cluster) -> str:
     """Names no replica to promote, because only the health checks know which one has the newest data."""
     return (
-        f"wait for its replica to take over, or start it. `starling check {show(cluster.entry)}` shows the "
-        "remedies. To give up its keys, stop all nodes of its shard, and then run fix with "
-        "--with-unreachable-primaries"
+        "wait for its replica to take over, or start it and wait for it to rejoin. "
+        f"`starling check {show(cluster.entry)}` shows the remedies. To give up its keys, stop all nodes of "
+        "its shard, and then run fix with --with-unreachable-primaries"
     )
 
 
