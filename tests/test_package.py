@@ -145,7 +145,8 @@ def files_in(folder: Path) -> dict[str, int]:
     }
 
 
-@pytest.mark.parametrize("route", [from_wheel, from_git, from_zip])
+@pytest.mark.parametrize("route", [from_zip, from_wheel, from_git])
+@pytest.mark.ci_cases(1)
 def test_every_route_installs_the_same_package(install: Callable[[Route], Path], route: Route) -> None:
     """The files and entry points are identical, so the slow test below needs to use only one route."""
     packages = site_packages(install(route))

@@ -211,7 +211,7 @@ def test_the_programs_for_a_standalone_node_run_through_a_replica(cluster, progr
 
 @pytest.mark.parametrize("number", range(KILLS or 1))
 @pytest.mark.parametrize("name", LIBRARIES)
-@pytest.mark.ci_cases(3)
+@pytest.mark.ci_cases(1)
 def test_jobs_finish_across_a_killed_primary(cluster, name, number, tmp_path_factory):
     primary, replicas = cluster.wait_for_roles()
     cluster.client(primary).call("FLUSHALL")

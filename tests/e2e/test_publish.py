@@ -63,6 +63,7 @@ def counter(cluster, port, name):
     return int(cluster_info(cluster.client(port)).get(name, 0))
 
 
+@pytest.mark.ci_cases(1)
 def test_a_paused_node_gets_every_message(cluster, ports):
     source, target = ports
     messages = [(b"%d" % number).ljust(100_000) for number in range(100)]

@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from tests.model.configurations import ALL, GOALS, QUICK, RULES, RULES_OF_1_0
-from tests.model.spin import HOLDS, IncompleteSearchError, search
+from tests.model.spin import IncompleteSearchError, search
 
 pytestmark = [
     pytest.mark.slow,
@@ -19,12 +19,12 @@ pytestmark = [
 ]
 
 
-# A search that finds no counterexample visits every state, so it takes longest. CI runs one such search.
-_LONG = [name for name in QUICK if QUICK[name].outcome == HOLDS][1:]
+# Each search compiles the model anew, and none depends on Starling's code. CI runs one for each outcome.
+_IN_CI = {QUICK[name].outcome: name for name in reversed(QUICK)}.values()
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.release if name in _LONG else ()) for name in QUICK]
+    "name", [pytest.param(name, marks=() if name in _IN_CI else pytest.mark.release) for name in QUICK]
 )
 def test_the_search_has_the_expected_outcome(name):
     # These searches take less time than the optimizer would.

@@ -72,7 +72,7 @@ def peer_clusters(tmp_path_factory):
 
 @pytest.mark.timeout(120 + KEYS // 100)
 @pytest.mark.parametrize("peer", PEERS)
-@pytest.mark.ci_cases(2)
+@pytest.mark.ci_cases(1)
 def test_three_shards_of_a_peer_arrive_equal_in_five_and_go_back(
     peer, peer_clusters, five_shards, starling, tmp_path
 ):

@@ -108,6 +108,7 @@ def writer(port):
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, "redis-7.4", "redis-8.8", "valkey-9.1"])
+@pytest.mark.ci_cases(2)
 def test_all_data_arrives_under_a_writer_and_goes_back(kind, launch, target, starling, before):
     old = launch(kind, "--repl-diskless-sync", "no" if kind == "redis-7.4" else "yes", config="")
     twin = launch(kind, config="")

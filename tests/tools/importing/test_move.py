@@ -272,11 +272,11 @@ def test_the_switch_needs_every_node_of_the_source(old, new, move, starling):
     assert_moved(old, new)
 
 
-@pytest.mark.ci_cases(3)
 @pytest.mark.parametrize(
     "step",
     [f"{STAGES[4]}+1", f"{CLOSING}+4", f"{STAGES[3]}+2", f"{COPYING}+2", f"{STAGES[1]}+2", *STAGES[2:]],
 )
+@pytest.mark.ci_cases(2)
 def test_a_killed_tool_can_be_run_again(step, old, new, move):
     args = [sys.executable, "-c", KILLED_AT, step, "import", old.address, new.address, "--yes"]
     with application(old) as counters:

@@ -26,7 +26,7 @@ from tests.support.seeds import known_first
 pytestmark = pytest.mark.slow
 
 SEEDS = 100
-SEEDS_AT_ONCE = 20
+SEEDS_AT_ONCE = 10
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_AT_ONCE))

@@ -32,7 +32,7 @@ def simulated_partition(seed: int) -> CoreCluster:
 
 
 @pytest.mark.parametrize("seed", range(6))
-@pytest.mark.ci_cases(2)
+@pytest.mark.ci_cases(1)
 def test_loaded_partition_matches_a_simulated_one(seed: int) -> None:
     simulated = simulated_partition(seed)
     loaded = CoreCluster(seed)
@@ -81,6 +81,7 @@ def test_majority_side_has_promoted_its_replicas_of_failed_primaries() -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.ci_cases(1)
 def test_loaded_partition_heals(seed: int) -> None:
     cluster = CoreCluster(seed)
     for half in cluster.load_partitioned(COUNT, PRIMARIES):

@@ -130,6 +130,7 @@ def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
 
 
 @pytest.mark.parametrize("run", [try_history, try_autopilot])
+@pytest.mark.ci_cases(1)
 def test_trace_is_the_same_in_another_process_and_with_a_timeline(run):
     code = f"from {run.__module__} import {run.__name__} as run; print(run(3).trace_hash)"
     environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}

@@ -94,6 +94,7 @@ def test_trace_does_not_depend_on_pythonhashseed() -> None:
 
 
 @pytest.mark.parametrize("seed", range(10, 15))
+@pytest.mark.ci_cases(1)
 def test_failover_succeeds_with_other_seeds(seed: int) -> None:
     failed_over(seed)
 

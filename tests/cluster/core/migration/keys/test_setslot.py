@@ -200,6 +200,7 @@ def test_a_new_owner_outbids_a_late_claim_of_the_source() -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
+@pytest.mark.ci_cases(10)
 def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
     """Slots are migrated again before gossip about their last move has spread, and either the source or the
     target may get SETSLOT NODE first.
