@@ -51,7 +51,9 @@ _PASSWORDS = {"#same": "<password>", "#current": "<current password>", "#configu
 
 
 def file_findings(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> Iterator[Finding]:
-    """The `nodes` of these findings are addresses."""
+    """The `nodes` of these findings are addresses. `in_full` names all nodes, and adds the notes on users
+    that only the shared state defines, which is the usual place for an application's user.
+    """
     errors: dict[str, list[str]] = defaultdict(list)
     aided: dict[tuple[tuple[str, str], ...], list[str]] = defaultdict(list)
     groups: dict[FileEntry, dict[str, FileStatus]] = defaultdict(dict)
@@ -75,7 +77,11 @@ def file_findings(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> It
         )
         keep = Remedy("If that is meant to stay, put it in the nodes' configuration")
         yield Finding(FIRST_AID_IN_FORCE, tuple(where), text, (*way_back(min(where), dict(configured)), keep))
-    found = [_finding(each, in_full=in_full) for each in _drifts(nodes, groups)]
+    found = [
+        _finding(each, in_full=in_full)
+        for each in _drifts(nodes, groups)
+        if in_full or each.entry.configured is not None or _kind(each) is not SET_BY_COMMAND
+    ]
     yield from sorted(found, key=lambda each: (each.kind is not USER_NOT_IN_FILES, each.text))
 
 

@@ -327,3 +327,14 @@ def test_the_operator_chooses_between_the_files_and_the_access_in_force(name):
     decide, apply, _keep = finding.remedies
     assert not decide.command
     assert "who can connect" in apply.action
+
+
+def test_a_shared_user_beside_files_without_users_is_listed_only_by_config_diff(starling):
+    cluster = Configured(masteruser="", masterauth="")
+    cluster.edit("user admin ", None)
+    cluster.roll("crash")
+    starling(cluster, f"acl setuser {ENTRY} app on >A ~* &* +@all -@dangerous +info", code=0)
+    for command in ("status", "check"):
+        assert "user app" not in starling(cluster, f"{command} {ENTRY}", code=0).out
+    assert re.search(r"user app.*\n\[OK\]", starling(cluster, f"config diff {ENTRY}", code=0).out, re.DOTALL)
+    starling(cluster, f"config diff {ENTRY} --files", code=1)
