@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.release, pytest.mark.timeout(900), pytest.mark.xdist_g
 BACK_UP = "procedures/restore.md", "Back up and restore"
 LOST_SHARD = "procedures/lost-shard.md"
 REPLACE = "procedures/replace.md"
+STOP_AND_START = "procedures/restart.md", "Stop and start the whole cluster"
 
 
 def on(*deployments):
@@ -83,6 +84,15 @@ def test_restart_all_nodes(site):
     with site.losing_nothing():
         for name in site.names:
             site.follow("procedures/restart.md", "Restart all nodes", host=name)
+    assert before.isdisjoint(info(site, name)["run_id"] for name in site.names)
+
+
+@on("durable-3", "cache-3", "cache-6", "durable-9")
+def test_stop_and_start_the_whole_cluster(site):
+    before = {info(site, name)["run_id"] for name in site.names}
+    site.follow(*STOP_AND_START)
+    assert site.write()
+    assert not site.missing()
     assert before.isdisjoint(info(site, name)["run_id"] for name in site.names)
 
 
