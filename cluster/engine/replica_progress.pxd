@@ -11,7 +11,7 @@ cdef class Progress:
 
 @cython.final
 cdef class ReplicaProgress:
-    cdef readonly set late, stalled, disconnected
+    cdef readonly set late, stalled, disconnected, leaving
     cdef dict _by_node
 
     cpdef Progress of(self, str node_id)

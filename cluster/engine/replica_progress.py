@@ -27,12 +27,14 @@ class ReplicaProgress:
     - `late`: the replicas that are slow enough to leave the in-sync set, if enough others remain.
     - `stalled`: those that have been late for so long that writes no longer wait for them.
     - `disconnected`: those that have closed their replication link themselves, and not acknowledged since.
+    - `leaving`: those that have announced their shutdown, and not acknowledged on a new link since.
     """
 
     def __init__(self) -> None:
         self.late: set[str] = set()
         self.stalled: set[str] = set()
         self.disconnected: set[str] = set()
+        self.leaving: set[str] = set()
         self._by_node: dict[str, Progress] = {}
 
     def of(self, node_id: str) -> Progress:

@@ -16,6 +16,8 @@ sent:
 - Otherwise it stays, because no write can be acknowledged without it, and it must remain electable in case
   this primary dies. Once it has *stalled*, writes are rejected. Reads continue, except those of the keys that
   it may lack (unconfirmed_keys.py). It is removed for such a read only if it is gone anyway.
+- No write executes while a replica that has announced its shutdown is in the set, since nobody might ever
+  acknowledge it. That replica first acknowledges the earlier writes, and is removed if enough others remain.
 
 An ack counts only from a replica that knows the epoch of this primary's last election. Any other may yet
 follow the winner of an earlier election, and lose what it has acknowledged.
@@ -116,6 +118,8 @@ class WriteAcks:
         self._started_ms = 0
         self._had_aof_ms = 0
         """The last time at which this node was not waiting for its AOF."""
+        self._left_ms = self._left_offset = 0
+        """The time and our offset when a member of the in-sync set last announced its shutdown."""
         self._timeouts_from_ms = 0
         """No timeout runs while a new primary waits for its predecessor's lease, which may take as long."""
         self._timeout_ms = 0
@@ -255,7 +259,7 @@ class WriteAcks:
         return True
 
     def acked(self, replica: Replica, offset: int) -> bool:
-        """Records a replica's ack. Returns whether it had stalled, so that postponed writes are retried."""
+        """Records a replica's ack. Returns whether it was away, so that postponed writes are retried."""
         node_id = replica.node_id
         if not self.is_on or not node_id or self._replication.primary is not None:
             return False
@@ -267,9 +271,12 @@ class WriteAcks:
         if holds(self._stable_set, progress) and not self._replication.awaits_aof():
             self._update_offsets()
             return False
-        had_stalled = node_id in self._progress.stalled
-        (self.tick if had_stalled else self.update)(self._now_ms)
-        return had_stalled
+        was_away = node_id in self._progress.stalled
+        if node_id in self._progress.leaving and not replica.is_leaving:
+            self._progress.leaving.remove(node_id)
+            was_away = True
+        (self.tick if was_away else self.update)(self._now_ms)
+        return was_away
 
     def _update_offsets(self) -> None:
         """The part of update() that remains while the in-sync set is stable."""
@@ -305,7 +312,30 @@ class WriteAcks:
         if self._progress.has_acked(node_id):
             self._progress.disconnected.add(node_id)
 
+    def replica_leaves(self, node_id: str, now_ms: int) -> None:
+        """Stops executing writes that would need an ack from this replica, which is shutting down."""
+        self._progress.leaving.add(node_id)
+        if node_id in self._awaited():
+            if not self._replication.offset_frozen:
+                self._replication.ask_for_acks()
+            self._left_ms, self._left_offset = now_ms, self._replication.offset
+            self.tick(now_ms)
+
+    def needs_ack_from(self, node_id: str) -> bool:
+        """Returns whether a reply, or that of a running script, may still depend on this replica."""
+        has_all = self._progress.has_acked(node_id, self._written) and not self._server.scripting.is_suspended
+        return not has_all and node_id in self._awaited()
+
     # The in-sync set
+
+    def _awaited(self) -> set[str]:
+        """Returns the members of the agreed and the proposed in-sync set."""
+        if self._core is None or not self.is_on:
+            return set()
+        return {*(self._agreed() or ()), *(self._core.proposed_in_sync or ())}
+
+    def _has_leaving_member(self) -> bool:
+        return bool(self._progress.leaving) and not self._progress.leaving.isdisjoint(self._awaited())
 
     def tick(self, now_ms: int) -> None:
         """Updates the in-sync set (the replicas that must acknowledge each write) and sends the delayed
@@ -332,9 +362,11 @@ class WriteAcks:
             self._tell_epoch()
         elif core.has_in_sync_record:
             core.execute(now_ms, ProposeInSync(()))
-        lacks = self.is_on and self._replication.primary is None and not self._enough()
-        # A new primary's first replica needs a moment to sync, so writes wait instead of failing.
-        since_ms = max(self._started_ms, self._timeouts_from_ms)
+        needs_acks = self.is_on and self._replication.primary is None
+        lacks = needs_acks and (not self._enough() or self._has_leaving_member())
+        # It takes a moment to sync a new primary's first replica, or to remove a leaving one from the set, so
+        # writes wait instead of failing.
+        since_ms = max(self._started_ms, self._timeouts_from_ms, self._left_ms)
         if self._replication.awaits_aof():
             since_ms = max(since_ms, self._had_aof_ms)  # So does the first rewrite of a small AOF.
         else:
@@ -400,7 +432,7 @@ class WriteAcks:
                 is_settled = (
                     proposed == agreed and self._can_be_failed_over and not self._must_report_writable
                 )
-                if is_settled and self._progress.late.isdisjoint(members):
+                if is_settled and members.isdisjoint(self._progress.late | self._progress.leaving):
                     self._stable_set = list(map(self._progress.of, members))
         self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
@@ -479,11 +511,18 @@ class WriteAcks:
         answered = self._written if agreed is None else self.confirmed
         # A replica's periodic ack can cross our PING every time.
         answered = min(answered, self._replication.data_offset)
-        ready = {each for each in self._online() if self._progress.has_acked(each, answered)}
+        leaving = self._progress.leaving
+        ready = {each for each in self._online() - leaving if self._progress.has_acked(each, answered)}
         members = ({*(agreed or ())} | ready) - {core.me.node_id, core.autopilot.leaving_replica}
         required = self._server.options.cluster_write_acks
         if len(members - self._progress.late) >= required:
             members -= self._progress.late
+            # Without writes, a dead replica is never late. It must not become the only electable one.
+            if (
+                sum(self._progress.has_acked(each, self._left_offset) for each in members - leaving)
+                >= required
+            ):
+                members -= leaving
         elif agreed is not None:
             members -= {each for each in self._progress.stalled if self._must_leave(each, now_ms)}
         elif not self._should_stop_waiting(now_ms):

@@ -19,6 +19,7 @@ cdef class Replica:
     cdef public object data, offer, told_epoch
     cdef public long long told_offset, diverged_at
     cdef public object next_offset, unsent_bytes
+    cdef public bint is_leaving
 
     cpdef bint knows_epoch(self, object epoch) except -1
 

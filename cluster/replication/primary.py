@@ -45,6 +45,7 @@ class Replica:
       stays None for a client that wants only the snapshot, and while the replica is served from the AOF.
     - `unsent_bytes()` returns the size of its connections' output buffers.
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
+    - `is_leaving` is true once it has announced its shutdown.
     """
 
     session_id: int
@@ -74,6 +75,7 @@ class Replica:
     diverged_at: int = -1
     next_offset: int | None = None
     unsent_bytes: Callable[[], int] = _nothing_unsent
+    is_leaving: bool = False
 
     @property
     def name(self) -> tuple[str, int]:

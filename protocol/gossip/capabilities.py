@@ -84,6 +84,9 @@ class Capability(IntFlag):
     ROUTED_CANCEL = 1 << 19
     """The node cancels a routed request that blocks if the entry node asks it to."""
 
+    LEAVING_REPLICAS = 1 << 20
+    """After REPLCONF LEAVING, the node closes that replica's link as soon as no reply needs its ack."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

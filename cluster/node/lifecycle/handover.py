@@ -118,7 +118,7 @@ class Handover:
         if core.is_failing_over or now_ms < self._next_attempt_ms:
             return True
         self._next_attempt_ms = now_ms + _RETRY_MS
-        ready = sorted(filter(_is_online, replication.replicas), key=_progress, reverse=True)
+        ready = sorted(filter(_is_ready, replication.replicas), key=_progress, reverse=True)
         try:
             core.execute(now_ms, HandOver(tuple(replica.node_id for replica in ready)))
         except CommandRefused:
@@ -129,8 +129,8 @@ class Handover:
         return True
 
 
-def _is_online(replica: Replica) -> bool:
-    return replica.is_online
+def _is_ready(replica: Replica) -> bool:
+    return replica.is_online and not replica.is_leaving
 
 
 def _progress(replica: Replica) -> tuple[int, int]:

@@ -1,5 +1,5 @@
-"""Graceful shutdown: optionally fails over to a replica, waits for replicas to catch up, saves the data,
-delivers the last replies and stops the node.
+"""Graceful shutdown: optionally fails over to a replica, waits for replicas to catch up or for the
+primary to get its last acks, saves the data, delivers the last replies and stops the node.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
 from starling.cluster.node.lifecycle.last_replies import BRIEF_MS, bytes_at_risk
 from starling.cluster.node.persistence.parts import Persistence
+from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Timer
@@ -38,6 +39,7 @@ class ShutdownHost(HandoverHost, Protocol):
     clients: Clients
     write_acks: WriteAcks
     persistence: Persistence
+    replicas: ReplicaLinks
 
     @property
     def is_stopped(self) -> bool: ...
@@ -62,7 +64,7 @@ class Shutdown:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a shutdown is waiting for replicas, clients or a script."""
+        """Whether a shutdown is waiting for replicas, the primary, clients or a script."""
         return self._is_waiting
 
     @property
@@ -107,13 +109,25 @@ class Shutdown:
             self._timer.cancel()
         if not self._must_wait():
             return self._finish()
-        self._pause_for("replicas" if self._lagging() else "clients")
+        self._pause_for(
+            "replicas" if self._lagging() else "the primary" if self._leave_primary() else "clients"
+        )
         if self._lagging():
             node.replication.ask_for_acks()
         self._poll_replicas()
         return None
 
+    def _leave_primary(self) -> bool:
+        """Returns whether the primary still needs our acks. Without them, a write such as a pop would stay
+        applied although its client gets an error. Acks that miss their timeout help nobody.
+        """
+        node = self._node
+        wait_ms = min(self._timeout_ms // 2, node.options.cluster_write_acks_timeout_ms)
+        return node.write_acks.is_on and node.replicas.leave(wait_ms)
+
     def _must_wait(self) -> bool:
+        if self._leave_primary():
+            return True
         node, left_ms = self._node, self.left_ms
         is_publishing = node.core is not None and node.core.publication_bytes()
         if left_ms and (self._lagging() or (is_publishing and self._timeout_ms - left_ms < _PUBLISH_MS)):
@@ -154,6 +168,7 @@ class Shutdown:
     def _cancel(self) -> None:
         self._is_waiting = self._awaits_script = False
         self._handover.cancel()
+        self._node.replicas.stay()
         calls, self._abort_callbacks = self._abort_callbacks, []
         for call in calls:
             call()

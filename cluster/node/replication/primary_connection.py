@@ -49,7 +49,10 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.history import FIRST_TOKEN, TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD, parse_position
 from starling.protocol.rdb.errors import CorruptFile, UnsupportedFile
+from starling.protocol.resp.primitives import encode_command
 
+_LEAVING = encode_command([b"REPLCONF", b"LEAVING", b"1"])
+_LEAVING_POLL_MS = 100
 CONNECT_TIMEOUT_MS_MAX = 5000
 NEWLINE_MS = 1000
 """The interval at which a replica sends a newline during a full sync, to show the primary that it is
@@ -97,6 +100,8 @@ class PrimaryConnection:
         self._ended: str | None = None
         self._newline_ms = self._reported_request = 0
         self._retry_ms = RETRY_MS
+        self._left_ms: int | None = None
+        """When this node announced its shutdown on this connection."""
         self.is_stopped = False
         self._over = False
         self._was_up = self._was_comparing = self._has_caught_up = False
@@ -173,6 +178,31 @@ class PrimaryConnection:
         self._close_session()
         if self._link is not None:
             self._link.abort()
+
+    def leave(self, wait_ms: int) -> bool:
+        """Announces our shutdown once. Returns True until the primary, having our last ack, closes the link,
+        but for at most `wait_ms`.
+        """
+        if self._link is None or not (
+            self._replication.link_up and self._primary_supports(Capability.LEAVING_REPLICAS)
+        ):
+            return False
+        now_ms = self._host.world.now_ms()
+        if self._left_ms is None:
+            self._left_ms = now_ms
+            self._link.write(_LEAVING)
+        return now_ms - self._left_ms < wait_ms
+
+    def stay(self) -> None:
+        """Withdraws the announcement of leave(), which holds for as long as the connection."""
+        if self._left_ms is not None:
+            self._left_ms = None
+            self.kill()
+
+    def _primary_supports(self, capability: Capability) -> bool:
+        core = self._server.core
+        primary = core.members.my_primary() if core is not None else None
+        return primary is not None and primary.supports(capability)
 
     def tick(self) -> None:
         """Runs the protocol's timers and sends keepalive newlines during a full sync. Called by the cron."""
@@ -279,8 +309,13 @@ class PrimaryConnection:
                 world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
 
     def _retry(self, *, is_resumed: bool) -> None:
-        if not self.is_stopped:
+        if self.is_stopped:
+            return
+        if self._left_ms is None:
             self._connect_again(is_resumed)
+        else:  # A new link would make the primary rely on this node again.
+            world = self._host.world
+            world.call_at(world.now_ms() + _LEAVING_POLL_MS, partial(self._retry, is_resumed=is_resumed))
 
     # Effects of the state machine
 
@@ -329,8 +364,7 @@ class PrimaryConnection:
         number = server.slot_state.unsaved_request
         if number == self._reported_request or self._link is None or not server.replication.link_up:
             return
-        primary = server.core.members.my_primary() if server.core is not None else None
-        if primary is not None and primary.supports(Capability.SAVED_IMPORTS):
+        if self._primary_supports(Capability.SAVED_IMPORTS):
             self._reported_request = number
             self._link.write(unsaved_report(number))
 

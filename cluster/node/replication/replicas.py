@@ -185,6 +185,15 @@ class ReplicaLinks:
             self._primary_connection.stop()
             self._primary_connection = None
 
+    def leave(self, wait_ms: int) -> bool:
+        """Announces our shutdown to the primary. Returns whether that may still need our acks."""
+        return self._primary_connection is not None and self._primary_connection.leave(wait_ms)
+
+    def stay(self) -> None:
+        """Undoes leave(), after an aborted or failed shutdown."""
+        if self._primary_connection is not None:
+            self._primary_connection.stay()
+
     def close(self) -> None:
         """Closes the connection to the primary and kills any child, at shutdown."""
         self._disconnect_primary()
@@ -506,6 +515,12 @@ class ReplicaLinks:
                 if self._primary_connection is not None:
                     self._primary_connection.acknowledge()
                 return NO_REPLY
+            if option == b"leaving" and channel.replica in self._replication.replicas:
+                channel.replica.is_leaving = True
+                self._host.log("notice", f"Replica {channel.replica.address} is shutting down.")
+                self._write_acks.replica_leaves(channel.replica.node_id, self._host.world.now_ms())
+                self._release_leaving(channel)
+                return NO_REPLY
             refusal = self._set_option(channel.replica, option, value)
             if refusal:
                 return ErrorReply(b"ERR " + refusal)
@@ -569,7 +584,14 @@ class ReplicaLinks:
         if synced != -1 and self._write_acks.acked(channel.replica, offset):
             self._host.engine.retry_soon()
         self._replica_acked()
+        if channel.replica.is_leaving:
+            self._release_leaving(channel)
         return NO_REPLY
+
+    def _release_leaving(self, channel: ReplicaChannel) -> None:
+        """The end of the link shows a leaving replica that its last ack has arrived."""
+        if not self._write_acks.needs_ack_from(channel.replica.node_id):
+            channel.connection.abort()
 
     def _go_online(self, channel: ReplicaChannel) -> None:
         channel.replica.state = ONLINE

@@ -50,8 +50,10 @@ def test_an_entry_node_saves_first_and_waits_no_longer_than_its_timeout(kind, no
     port.owner.world.pause()
     port.entry.world.files.remove("dump.rdb")
     stop(port.entry, now=now)
+    last_acks_ms = 1020 if kind == "relayed" and not now else 0  # The entry node is the owner's replica.
+    port.cluster.run(last_acks_ms)
     assert port.entry.world.files.read("dump.rdb")
-    port.cluster.run(least_ms)
+    port.cluster.run(least_ms - last_acks_ms)
     assert not worker.is_closed
     port.cluster.until(lambda: worker.is_closed and not port.entry.world.alive, most_ms)
 
