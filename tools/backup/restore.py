@@ -14,15 +14,15 @@ from itertools import islice
 from typing import TypeVar
 
 from starling.protocol.rdb.errors import quote_key
-from starling.tools.admin.client import AdminError, show
+from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.migration import retry
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import require_commands, require_size
 from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.copying import copy_entries
-from starling.tools.admin.settings.state import Entries
+from starling.tools.admin.settings.copying import copy_entries, keeping_passwords, login_warnings
+from starling.tools.admin.settings.state import USER, Entries, parse_values
 from starling.tools.admin.settings.values import title
 from starling.tools.backup import functions, shared_state
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
@@ -38,6 +38,7 @@ _T = TypeVar("_T")
 _ATTEMPTS = 4
 _NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
+_KEEP_ADVICE = " by the backup's, even if you have retired those. Pass --keep-passwords to prevent that"
 
 
 @dataclass
@@ -47,6 +48,7 @@ class RestoreOptions:
     replace: bool = False
     skip_unsupported: bool = False
     with_settings: bool = False
+    keep_passwords: bool = False
 
 
 class Restore:
@@ -71,11 +73,14 @@ class Restore:
             with closing(self._patiently(partial(Router, self._nodes, say))) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
                 router.require_writable(self._survey.slot_keys)
+                self._warn_of_logins(shared)
                 confirm(self._question(passes))
                 self.has_written = True
                 keys = self._write_and_verify(passes)
         say(f"Restored and verified {self._describe(keys)}.")
         if shared:  # It comes last, because it may change the password of the connections above.
+            if self._options.keep_passwords:  # They may have been rotated while the keys were written.
+                shared = keeping_passwords(shared, self._target_users())
             primary, access = self._patiently(self._target.primaries)[0].address, self._nodes.access
             with closing(Changes(primary, access, say)) as changes:
                 copy_entries(changes, shared, access, say)
@@ -95,6 +100,28 @@ class Restore:
         else:
             say("warning: the files have no users or settings")
         return entries
+
+    def _target_users(self) -> dict[str, str]:
+        return parse_values(USER, self._patiently(lambda: self._target.primaries()[0].call("ACL", "LIST")))
+
+    def _warn_of_logins(self, shared: Entries) -> None:
+        if not shared:
+            return
+        try:
+            held = self._target_users()
+        except ServerError as error:
+            if self._options.keep_passwords:
+                raise AdminError(f"--keep-passwords needs ACL LIST: {error}") from error
+            say(f"warning: the backup may replace the target's passwords, which cannot be read: {error}")
+            return
+        if self._options.keep_passwords:
+            shared = keeping_passwords(shared, held)
+        for warning in login_warnings(shared, held, _KEEP_ADVICE):
+            say(warning)
+        if new := [
+            title(*key) for key, rules in shared.items() if key[0] == USER and rules and key[1] not in held
+        ]:
+            say(f"These get the passwords that they had in the backup: {first_few(new, _NAMES_SHOWN)}.")
 
     def _stage(self, name: str) -> Stage:
         stage = Stage(out, name, self._inputs.total_bytes)

@@ -96,6 +96,10 @@ def restore(
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
     ] = False,
+    keep_passwords: Annotated[
+        bool,
+        typer.Option("--keep-passwords", help="With --with-settings, keep the passwords of existing users."),
+    ] = False,
     yes: Yes = False,
     *,
     access: Access,
@@ -111,7 +115,9 @@ def restore(
     address, inputs, run = parse_address(where), Inputs(paths, database), None
     try:
         with _sigterm_as_interrupt(), _rare_collections(), closing(Nodes(address, access, say)) as nodes:
-            run = Restore(nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings))
+            run = Restore(
+                nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings, keep_passwords)
+            )
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)

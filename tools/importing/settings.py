@@ -9,7 +9,7 @@ from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
 from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
 from starling.tools.admin.client import Access, Address, AdminError, Client
 from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.copying import copy_entries, own_user
+from starling.tools.admin.settings.copying import copy_entries, login_warnings, own_user
 from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
 from starling.tools.admin.settings.values import are_equal, describe, title
 
@@ -55,6 +55,8 @@ class SettingsCopy:
                 found[kind, name] = theirs
         if self._is_wanted:
             self.pending = found
+            for warning in login_warnings(found, new.values[USER], " by the source's"):
+                self._report(warning)
         elif found:
             self._report("warning: applications may depend on these; pass --with-settings to copy them")
 

@@ -108,3 +108,26 @@ def test_many_users_are_copied_in_batches_and_a_refused_one_is_named(tmp_path):
             copy_entries(changes, entries, NO_AUTH, print)
         assert len(admin.call("ACL", "USERS")) == 100
         assert read_shared_status(admin).version < 99
+
+
+def test_a_restore_warns_of_retired_passwords_and_can_keep_the_current_ones(starling, tmp_path):
+    folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
+    with Cluster(tmp_path / "nodes", password="A", **options) as cluster:
+        where, admin = at(cluster.primary().port), cluster.primary().admin
+
+        def valid(name):
+            return [each for each in "AB" if admin.pipeline([("AUTH", name, each)]) == [b"OK"]]
+
+        for name in ("default", "app", "lost"):
+            admin.call("CLUSTER", "SHARED", "ACL", "SETUSER", name, "on", ">A", "+get")
+        starling("backup", where, folder, "-a", "A")
+        for change in ("SETUSER app reset on >B", "DELUSER lost", "SETUSER default resetpass >B"):
+            admin.call("CLUSTER", "SHARED", "ACL", *change.split())
+        restore = "restore", where, folder, "-y", "--with-settings", "-a", "B"
+        assert "warning" not in starling(*restore, "--keep-passwords")
+        assert b"+get" in admin.call("ACL", "LIST")[0]
+        assert [*map(valid, ("app", "lost", "default"))] == [["B"], ["A"], ["B"]]
+        before_writing = starling(*restore).partition("Restored and verified")[0]
+        assert "passwords of user app, user default" in before_writing
+        assert "--keep-passwords" in before_writing
+        assert valid("default") == ["A"]

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from starling.tools.admin.client import Access, AdminError, info
 from starling.tools.admin.common.units import counted, first_few, show_bytes
 from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.state import DIRECTIVE, KINDS, LIBRARY, USER, Entries, read_settings
-from starling.tools.admin.settings.values import is_open, title
+from starling.tools.admin.settings.values import is_enabled, is_open, passwords, title, with_passwords
 
 _NOUNS = {DIRECTIVE: ("setting",), USER: ("user",), LIBRARY: ("function library", "function libraries")}
 _NAMES_SHOWN = 10
@@ -24,6 +25,40 @@ def count_entries(keys: Iterable[tuple[str, str]]) -> str:
     """Returns a phrase such as "2 settings, 1 user"."""
     kinds = [kind for kind, _ in keys]
     return ", ".join(counted(kinds.count(kind), *_NOUNS[kind]) for kind in KINDS if kind in kinds)
+
+
+def keeping_passwords(entries: Entries, held: Mapping[str, str]) -> Entries:
+    """Returns the entries with the passwords of the target's `held` users, for those that need one. A user
+    that the target has turned off stays off, since its password may have leaked.
+    """
+    kept = dict(entries)
+    for name, current in held.items():
+        if (rules := entries.get((USER, name))) and not is_open(current):
+            rules = with_passwords(rules, passwords(current))
+            kept[USER, name] = rules if is_enabled(current) else re.sub(r"^on\b", "off", rules)
+    return kept
+
+
+def login_warnings(entries: Entries, held: Mapping[str, str], advice: str = "") -> Iterator[str]:
+    """Says how the entries would change the logins of the target's `held` users. `advice` says how to keep
+    their passwords.
+    """
+    effects: dict[str, list[str]] = defaultdict(list)
+    for name, current in sorted(held.items()):
+        rules = entries.get((USER, name), current)
+        if name == "default" and is_open(rules):
+            continue  # See _harm().
+        if is_enabled(rules) != is_enabled(current):
+            effect = "{} will be turned on" if is_enabled(rules) else "{} will no longer be able to log in"
+        elif not is_enabled(rules) or passwords(rules) == passwords(current):
+            continue
+        elif is_open(current):
+            effect = "{} will need a password"
+        else:
+            effect = "the target's current passwords of {} will be replaced" + advice
+        effects[effect].append(title(USER, name))
+    for effect, names in effects.items():
+        yield "warning: " + effect.format(first_few(names, _NAMES_SHOWN))
 
 
 def copy_entries(

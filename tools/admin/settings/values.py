@@ -50,6 +50,20 @@ def is_open(rules: str | None) -> bool:
     return {"on", "nopass"} <= set((rules or "").split(" "))
 
 
+def passwords(rules: str | None) -> set[str]:
+    """Returns a user's password hashes, or its `nopass`."""
+    return {each for each in (rules or "").split(" ") if each == "nopass" or each.startswith("#")}
+
+
+def is_enabled(rules: str | None) -> bool:
+    return "on" in (rules or "").split(" ")
+
+
+def with_passwords(rules: str, new: Iterable[str]) -> str:
+    state, *rest = (each for each in rules.split(" ") if not passwords(each))
+    return " ".join((state, *sorted(new), *rest))
+
+
 def _digest(text: str) -> str:
     return sha256(text.encode(errors="surrogateescape")).hexdigest()
 
