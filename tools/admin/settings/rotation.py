@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.session.acl.user import hash_of
-from starling.tools.admin.client import AdminError
+from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.state import DIRECTIVE, USER, NodeSettings, read_settings
 from starling.tools.admin.settings.values import printable
@@ -28,7 +28,9 @@ class Rotation:
                 "if you want that, use `starling acl setuser`"
             )
         self._changes.apply("ACL", "SETUSER", self._user, self._rule)
-        self._switch_replicas()
+        # Until its file has the new password, CONFIG SET would detach masterauth from that file.
+        if not (self._changes.unshared and any(_directive(one, "masterauth-file") for one in self._nodes)):
+            self._switch_replicas()
 
     def retire_others(self) -> None:
         """Makes it the only password. It must be valid already, so that a typing error locks no one out."""
@@ -49,14 +51,19 @@ class Rotation:
         return node.values[USER][self._user].split(" ")
 
     def _switch_replicas(self) -> None:
-        """Without shared state, members log in to each other with masteruser and masterauth."""
+        """Members log in to each other with masterauth. With shared state, it is only their fallback."""
         users = {
             _directive(one, "masteruser") or "default" for one in self._nodes if _directive(one, "masterauth")
         }
-        if self._changes.unshared and self._user in users:
-            if len(users) > 1:
-                raise AdminError("masteruser differs between the nodes; make it the same first")
+        if self._user not in users:
+            return
+        if len(users) > 1:
+            raise AdminError("masteruser differs between the nodes; make it the same first")
+        try:
             self._changes.apply("CONFIG", "SET", "masterauth", self._password)
+        except ServerError as error:
+            if self._changes.unshared or error.code != "NOPERM":
+                raise
 
 
 def _directive(node: NodeSettings, name: str) -> str:
