@@ -109,3 +109,25 @@ def test_a_user_that_is_deleted_without_the_autopilot_stays_deleted(start, tmp_p
     nodes.starling("acl deluser", "--save", "app")
     nodes.restart()
     assert (nodes.valid(), nodes.valid("app")) == ("A", "")
+
+
+@pytest.mark.parametrize("users", ["", "aclfile users.acl"])
+def test_a_rotation_without_shared_state_leaves_the_password_file_in_charge(start, tmp_path, users):
+    port, secret, new = free_port(1), tmp_path / "password", tmp_path / "new"
+    lines = f"port {port}", f"bind {HOST}", "requirepass-file password", "masterauth-file password", users
+    (tmp_path / "redis.conf").write_text("\n".join(lines))
+    (tmp_path / "users.acl").touch()
+    secret.write_text("A")
+    new.write_text("B")
+    process = start("redis.conf", folder=tmp_path)
+    rotate = ["rotate-password", f"{HOST}:{port}", "-a", "A", "--new-password-file", str(new)]
+    until("the first step", lambda: main(rotate) == 0)
+    secret.write_text("B")
+    assert main([*rotate, "--retire"]) == 0
+    assert main(["config", "diff", f"{HOST}:{port}", "-a", "B", "--files"]) == 0
+    process.kill()
+    secret.write_text("C")
+    start("redis.conf", folder=tmp_path)
+    with closing(Client((HOST, port))) as client:
+        assert until("the restart", lambda: client.pipeline([("AUTH", "C")]), despite=AdminError) == [b"OK"]
+        assert client.call("CONFIG", "GET", "masterauth") == [b"masterauth", b"C"]

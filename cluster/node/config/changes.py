@@ -9,10 +9,12 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.ports import PORT_DIRECTIVES, ClientPorts, StartError
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.config.core_settings import update_settings
+from starling.cluster.node.config.secret_sources import return_to_file
 from starling.cluster.node.config.tls_files import TlsFiles, TlsHost
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.service import Service
+from starling.cluster.spec.options import SECRET_FILES
 
 DESCRIPTORS_RESERVED = 32
 """The number of file descriptors needed in addition to maxclients, for files, the cluster bus and outgoing
@@ -59,6 +61,7 @@ class ConfigChanges:
         self._host = host
         self._on_applied = on_applied
         self._tls = TlsFiles(host)
+        self._secret_paths = {name: host.options.value(option) for name, option in SECRET_FILES.items()}
 
     def begin_tls(self) -> None:
         """Loads the TLS certificates and keys if TLS is enabled. Raises StartError."""
@@ -75,9 +78,19 @@ class ConfigChanges:
         """
         if self._host.cluster is not None:
             self._host.cluster.data_proof.apply_settings(leaves_folder=name == "dir")
+        if name in SECRET_FILES:
+            self._keep_secret_file(name)
         self._apply(name)
         self._on_applied()
         self._host.server.replication.note_settings()
+
+    def _keep_secret_file(self, name: str) -> None:
+        """Keeps a secret's file in charge if CONFIG SET only applies what that file now holds."""
+        host, options, path = self._host, self._host.options, self._secret_paths[name]
+        is_detached = path and not options.is_external(name)
+        if is_detached and return_to_file(options, name, host.world.files, path) and name == "requirepass":
+            host.server.users.require_password(options.requirepass, is_external=True)
+        self._secret_paths[name] = options.value(SECRET_FILES[name])
 
     def _apply(self, name: str) -> None:
         host, options = self._host, self._host.options

@@ -10,12 +10,18 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING
 
+from starling.cluster.node.config.text_files import decode_text
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES, SECRET_FILES, ServerOptions
 
+if TYPE_CHECKING:  # Every subcommand imports this module, and must not load the server.
+    from starling.cluster.node.world import Files
+
 VARIABLES = {name: f"STARLING_{name.upper().replace('-', '_')}" for name in SECRET_FILES}
 """The environment variable of each directive that can also be read from a file."""
+_REREAD_BYTES_MAX = 64 << 10
 _BLANK_GLYPHS = re.compile(r"[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
 """The characters that show nothing, although Unicode classes them as letters, marks or symbols."""
 
@@ -48,6 +54,23 @@ def load_secrets(
         if environment.get(variable) and environment[variable] != option.show(options.value(option)):
             warnings.append(f"{variable} is ignored, because {source} takes precedence.")
     return warnings
+
+
+def return_to_file(options: ServerOptions, name: str, files: Files, path: str) -> bool:
+    """Makes `path` the source of a secret again if it holds the value in force. Returns whether it does."""
+    option, stored = DIRECTIVES[name], ServerOptions()
+    try:
+        if not 0 < (files.size_bytes(path) or 0) <= _REREAD_BYTES_MAX:
+            return False  # A pipe has no size, and reading it would block.
+        text = decode_text(files.read(path) or b"").rstrip("\r\n")
+        _set_secret(stored, name, text, path)
+    except (OSError, OptionError):
+        return False
+    if stored.value(option) != options.value(option):
+        return False
+    options.assign(SECRET_FILES[name].name, path)
+    _set_secret(options, name, text, path)
+    return True
 
 
 def invisible_characters(secret: str, source: str) -> list[str]:

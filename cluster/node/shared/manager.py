@@ -204,6 +204,8 @@ class SharedManager:
         if DEFAULT_USER in changed and REQUIREPASS in entries:
             changed.add(REQUIREPASS)
         self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
+        rules = credentials(self._content.get(*DEFAULT_USER).value)
+        self._server.users.shared_hashes = [rule[1:] for rule in rules if rule.startswith(b"#")]
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
         self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), old)
@@ -398,7 +400,15 @@ class SharedManager:
                 options.assign(name, as_text(kept))
         has_line = found is None or DEFAULT_USER in {*precedence.file.loaded, *precedence.file.written}
         is_changed = any(self._current(key) != precedence.own[key] for key in (DEFAULT_USER, REQUIREPASS))
-        if not (has_line or is_changed or DEFAULT_USER in self._entries):
+        if DEFAULT_USER in self._entries:
+            implied = Users()
+            implied.require_password(options.requirepass)
+            is_changed = not (
+                self._current(DEFAULT_USER)
+                == self._entries[DEFAULT_USER].value
+                == user_value(implied.default)
+            )
+        if not (has_line or is_changed):
             # A `user default` line would add no information, but would override a later edit of requirepass.
             options.user = tuple(line for line in options.user if line[0] != "default")
         return options
@@ -414,6 +424,8 @@ class SharedManager:
             password_rule(password)
         ]:
             changed[REQUIREPASS] = password
+        if users:
+            self._server.users.note_saved()
         self._precedence.saved(kinds, changed, self._server.users)
         self._save()
         self._precedence.file.wait(_FINAL_SAVE_MS)

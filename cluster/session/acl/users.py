@@ -41,6 +41,10 @@ class Users:
         self.had_external_password = False
         self._fallback_hash = b""
         """The hash of the external password, or of the one that CONFIG SET has put in its place."""
+        self._uses_external = False
+        """Whether the users, as last loaded or saved, let `default` in with only the external password."""
+        self.shared_hashes: list[bytes] = []
+        """The default user's passwords in the cluster's shared state."""
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
         for rule in (b"+@all", b"~*", b"&*", b"on", b"nopass"):
             self.default.change(rule)
@@ -128,6 +132,7 @@ class Users:
     def _keep_external_password(self) -> None:
         if self._fallback_hash and not self.default.passwords:
             self.default.change(b"#" + self._fallback_hash)
+        self._uses_external = self.default.enabled and self.default.passwords == [self._external_hash]
 
     # Config and ACL files
 
@@ -172,6 +177,7 @@ class Users:
             del self._users[name]
         for user in found:
             self._put(user)
+        self._uses_external = found._uses_external
 
     def read(self, text: str, path: str) -> Iterator[str]:
         """Adds the users defined in an ACL file, and yields a message for each invalid line."""
@@ -212,16 +218,27 @@ class Users:
         return [as_text(b" ".join((user.name, *user.rules()))) for user in self]
 
     def saved_lines(self) -> list[str]:
-        """Returns lines() for ACL SAVE and CONFIG REWRITE: without the hash of an external password, if that
-        is the default user's only one.
+        """Returns lines() for ACL SAVE and CONFIG REWRITE, without hashes that would needlessly override an
+        external password.
         """
         lines = []
         for user in self:
             rules = user.rules()
-            if user is self.default and user.passwords == [self._external_hash]:
-                rules.remove(b"#" + self._external_hash)
+            if user is self.default and self._leaves_out_passwords():
+                rules = [rule for rule in rules if not rule.startswith(b"#")]
             lines.append(as_text(b" ".join((user.name, *rules))))
         return lines
+
+    def note_saved(self) -> None:
+        self._uses_external = self.default.enabled and self._leaves_out_passwords()
+
+    def _leaves_out_passwords(self) -> bool:
+        """Shared passwords survive a restart anyway. But if the files have overridden the external password
+        so far, they must go on doing so, or it would become valid on an empty disk.
+        """
+        passwords = self.default.passwords
+        is_shared = self._uses_external and set(passwords) == set(self.shared_hashes)
+        return bool(self._external_hash) and (is_shared or passwords in ([], [self._external_hash]))
 
 
 def check_line(args: Sequence[str], names: Iterable[str]) -> str | None:
