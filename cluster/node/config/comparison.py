@@ -145,7 +145,8 @@ class Comparison:
         is_source = options.is_external("requirepass") or not (self.now.has_default_line or options.aclfile)
         if is_source and credentials(users[DEFAULT_USER]) == [password]:
             differs = valid != [password]
-            users[DEFAULT_USER] = with_credentials(users[DEFAULT_USER], valid)
+            if with_credentials(users[DEFAULT_USER], valid) == live[DEFAULT_USER]:
+                users[DEFAULT_USER] = live[DEFAULT_USER]  # The difference of requirepass says it all.
         else:
             is_new = self._is_edited("requirepass") and options.requirepass not in ("", self.live.requirepass)
             differs = is_new and password not in valid

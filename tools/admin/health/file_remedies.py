@@ -21,6 +21,7 @@ from starling.tools.admin.settings.state import (
     NodeSettings,
     is_secret,
 )
+from starling.tools.admin.settings.values import accepts, passwords
 
 SHAPE_FLAGS = {"cluster-shards": "--shards", "cluster-replicas": "--replicas"}
 SECRET = '"${SECRET:?}"'
@@ -73,7 +74,13 @@ def deletion(name: str, nodes: Iterable[NodeSettings]) -> str:
 
 
 def needs_no_password(rules: str | None) -> bool:
-    return "nopass" in _passwords(rules)
+    return "nopass" in passwords(rules)
+
+
+def has_retired_requirepass(node: NodeSettings) -> bool:
+    """ACL SETUSER leaves requirepass as it was, so its value may no longer be valid."""
+    password = node.values.get(DIRECTIVE, {}).get("requirepass", "")
+    return bool(password) and not accepts(node.values.get(USER, {}).get("default"), password)
 
 
 def controls_access(kind: str, name: str) -> bool:
@@ -172,9 +179,13 @@ class FileDrift:
         action = "Apply the configured rules"
         if needs_no_password(entry.configured) and not needs_no_password(entry.in_force):
             action += ", which need no password"
-        if not entry.shared and all(map(self._can_load, self.nodes.values())):
+        # ACL LOAD falls back to the password that the node has read from requirepass-file at its start.
+        is_safe = not any(map(has_retired_requirepass, self.all_nodes))
+        if not entry.shared and is_safe and all(map(self._can_load, self.nodes.values())):
             return action, self._locally("ACL LOAD")
-        args, note = setuser_args(entry.configured, [entry.in_force])
+        keeps = passwords(entry.configured) == passwords(entry.in_force)
+        keeps &= not entry.shared or has_same_passwords(entry.name, self.all_nodes)
+        args, note = setuser_args(entry.configured, keeps_passwords=keeps)
         action += note
         if entry.shared:
             return action, f"starling acl setuser {self._first} {name} {args}"
@@ -205,16 +216,24 @@ class FileDrift:
         return Remedy(action)
 
 
-def setuser_args(wanted: str, current: Iterable[str | None]) -> tuple[str, str]:
-    """Returns the rules that make the `current` users the `wanted` one, and a clause on their variables."""
+def has_same_passwords(name: str, nodes: Sequence[NodeSettings]) -> bool:
+    """Whether a user is known to have the same passwords on all nodes and in the shared state, from which a
+    shared change starts.
+    """
+    held = {frozenset(passwords(each.values[USER].get(name))) for each in nodes if USER in each.values}
+    return len(held) == 1 and any(
+        USER in node.values
+        and all(each[:2] != (USER, name) or each.state == "overridden" for each in node.shared.deviations)
+        for node in nodes
+    )
+
+
+def setuser_args(wanted: str, *, keeps_passwords: bool) -> tuple[str, str]:
+    """Returns the rules that make a user the `wanted` one, and a clause on their variables."""
     rules = wanted.split(" ")
     args = f"{_RESET_PERMISSIONS} {quoted(*(each for each in rules if not each.startswith('#')))}"
-    if all(_passwords(each) == _passwords(wanted) for each in current):
+    if keeps_passwords:
         return args, ""
     variables = [f"RULE{index + 1}" for index in range(sum(each.startswith("#") for each in rules))]
     note = f", after you put the user's >password or #hash in ${', $'.join(variables)}" if variables else ""
     return " ".join(("resetpass", *(f'"${{{each}:?}}"' for each in variables), args)), note
-
-
-def _passwords(rules: str | None) -> set[str]:
-    return set(re.findall(r" (#\w+|nopass\b)", rules or ""))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from starling.tools.admin.health.file_remedies import (
     SHAPE_FLAGS,
@@ -14,7 +14,16 @@ from starling.tools.admin.health.file_remedies import (
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.sick_remedies import FIRST_AID, is_protecting, way_back
 from starling.tools.admin.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
-from starling.tools.admin.settings.values import are_equal, printable, shown, some_nodes, title
+from starling.tools.admin.settings.values import (
+    are_equal,
+    is_enabled,
+    passwords,
+    printable,
+    shown,
+    some_nodes,
+    title,
+    with_passwords,
+)
 
 FILES_UNREADABLE = Kind(
     "files-unreadable",
@@ -64,9 +73,9 @@ def file_findings(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> It
             errors[files.error].append(node.node)
         if aid := _first_aid(node, files):
             aided[tuple(sorted((each.name, each.configured or "") for each in aid))].append(node.node)
-        for each in files.differences:
-            if each not in aid and _is_reported(each, files):
-                groups[each][node.node] = files
+        reported = (each for each in files.differences if each not in aid and _is_reported(each, files))
+        for each in _with_whole_default_user(reported, files):
+            groups[each][node.node] = files
     for error, where in errors.items():
         text = f"the files of {some_nodes(where, in_full=in_full)} cannot be loaded: {printable(error)}"
         yield Finding(FILES_UNREADABLE, tuple(where), text, (Remedy("Repair that before the next restart"),))
@@ -98,6 +107,23 @@ def _is_reported(entry: FileEntry, files: FileStatus) -> bool:
     return entry.kind != USER or not are_equal(USER, entry.name, (entry.configured, entry.in_force))
 
 
+def _with_whole_default_user(entries: Iterable[FileEntry], files: FileStatus) -> Iterable[FileEntry]:
+    """Merges the difference of requirepass into that of the default user. Applying only one of them would
+    combine one side's passwords with the other side's `on` and permissions.
+    """
+    found = {each[:2]: each for each in entries}
+    user = found.get((USER, "default"))
+    secret = next((each for each in files.differences if each[:2] == (DIRECTIVE, "requirepass")), None)
+    if user and user.configured and secret:
+        rules = user.configured
+        if passwords(rules) == passwords(user.in_force):  # Release 1.2 repeats the passwords in force here.
+            rules = with_passwords(rules, ["#configured" if secret.configured else "nopass"])
+        source = secret.source if user.source == "default" else user.source
+        found[user[:2]] = user._replace(configured=rules, source=source, edited=user.edited or secret.edited)
+        found.pop(secret[:2], None)
+    return found.values()
+
+
 def _drifts(
     nodes: Sequence[NodeSettings], groups: dict[FileEntry, dict[str, FileStatus]]
 ) -> Iterator[FileDrift]:
@@ -115,8 +141,7 @@ def _kind(drift: FileDrift) -> Kind:
     """The guides recommend the commands that share a value, so those alone cause no warning."""
     entry = drift.entry
     if entry.configured is None:
-        is_enabled = (entry.in_force or "").startswith("on ")
-        is_unlisted = is_enabled and any(each.lists_users for each in drift.nodes.values())
+        is_unlisted = is_enabled(entry.in_force) and any(each.lists_users for each in drift.nodes.values())
         return USER_NOT_IN_FILES if entry.edited or is_unlisted or not entry.shared else SET_BY_COMMAND
     if entry.edited:
         return FILES_DIFFER

@@ -13,6 +13,7 @@ from starling.tools.admin.health.file_remedies import (
     access_warning,
     controls_access,
     deletion,
+    has_same_passwords,
     left_to_operator,
     loss_from,
     needs_no_password,
@@ -33,7 +34,7 @@ from starling.tools.admin.settings.state import (
     NodeSettings,
     is_secret,
 )
-from starling.tools.admin.settings.values import describe, printable, some_nodes, title
+from starling.tools.admin.settings.values import accepts, describe, printable, some_nodes, title
 
 SETTINGS_DIFFER = Kind(
     "settings-differ",
@@ -139,6 +140,14 @@ def _remedies(
     for each in nodes:
         if kind in each.values and (kind == USER or name in each.values[kind]):
             holders[each.values[kind].get(name)].append(each.node)
+    if (kind, name) == (DIRECTIVE, "requirepass"):
+        # ACL SETUSER leaves requirepass as it was, so a node's value may be retired, or empty.
+        users = [each.values.get(USER, {}).get("default") for each in nodes]
+        holders = {
+            one: where for one, where in holders.items() if any(accepts(each, one or "") for each in users)
+        }
+        if not holders:
+            return (Remedy("Set requirepass to a current password with `starling config set`"),)
     warning, choices = access_warning(kind, name, nodes), []
     for value, where in holders.items():
         remedy = _set_everywhere(action, nodes, kind, name, value)
@@ -182,9 +191,7 @@ def _set_everywhere(
     if kind == USER:
         if value is None:
             return Remedy(deletion(name, nodes), f"starling acl deluser {target}")
-        args, note = setuser_args(
-            value, [each.values[USER].get(name) for each in nodes if USER in each.values]
-        )
+        args, note = setuser_args(value, keeps_passwords=has_same_passwords(name, nodes))
         note += " one that needs no password" * needs_no_password(value)
         return Remedy(example + note, f"starling acl setuser {target} {args}")
     if name not in DIRECTIVES or not DIRECTIVES[name].shared:

@@ -1,0 +1,107 @@
+"""Rotates passwords by the guide, and checks what the files and the tools' advice then let in."""
+
+import pytest
+
+from starling.tools.admin.health.files import file_findings
+from starling.tools.admin.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
+from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.tools.admin.health.console import Console
+
+pytestmark = pytest.mark.slow
+
+
+def with_password_file(starling, **settings):
+    lines = "requirepass-file secret", "masterauth-file secret"
+    cluster = Configured(*lines, files={"secret": "A\n"}, masteruser="", masterauth="", **settings)
+    return Console(starling, cluster)
+
+
+@pytest.fixture
+def rotate(tmp_path):
+    def run(tool, password, between=""):
+        (tmp_path / "new").write_text(password)
+        line = f"rotate-password {{}} --new-password-file {tmp_path}/new"
+        tool.run(line)
+        if between:
+            tool.run(between)
+        tool.cluster.edit("", password, "secret")
+        tool.run(f"{line} --retire")
+
+    return run
+
+
+def valid_on_empty_disks(cluster):
+    for host in cluster.hosts:
+        cluster.stop(host, "blank")
+    for host in cluster.hosts:
+        host.start()
+    return cluster.valid()
+
+
+def test_a_rotation_leaves_no_finding_before_or_during_restarts(starling, rotate):
+    tool = with_password_file(starling)
+    rotate(tool, "B")
+    assert tool.findings() == {}
+    tool.cluster.restart_with(tool.cluster.hosts[1])
+    assert tool.run("config diff {} --files").startswith("[OK]")
+
+
+@pytest.mark.ci_cases(2)
+@pytest.mark.parametrize("is_midway", [False, True])
+@pytest.mark.parametrize(("acl", "save"), [(None, "call {} CONFIG REWRITE"), ([], "call {} ACL SAVE")])
+def test_a_save_after_a_rotation_leaves_the_password_file_in_charge(starling, rotate, acl, save, is_midway):
+    tool = with_password_file(starling, acl=acl)
+    rotate(tool, "B", save * is_midway)
+    if not is_midway:
+        tool.run(save)
+    if acl is not None:
+        tool.cluster.do("ACL LOAD")
+    assert tool.cluster.valid() == ["B"] * 3
+    rotate(tool, "C")
+    assert valid_on_empty_disks(tool.cluster) == ["C"] * 3
+
+
+def test_a_rewrite_after_a_rotation_leaves_a_requirepass_line_in_charge():
+    cluster = Configured("requirepass A")
+    cluster.rotate("B")
+    cluster.edit("requirepass ", "B")
+    cluster.do("CONFIG REWRITE")
+    cluster.rotate("C")
+    cluster.edit("requirepass ", "C")
+    assert valid_on_empty_disks(cluster) == ["C"] * 3
+
+
+def test_a_save_does_not_revive_a_password_file_that_a_line_overrides(starling):
+    acl = ["user default on >B ~* &* +@all"]
+    tool = Console(starling, Configured("requirepass-file secret", files={"secret": "A"}, acl=acl))
+    tool.cluster.rotate("C")
+    tool.run("call {} ACL SAVE")
+    assert valid_on_empty_disks(tool.cluster) == ["C"] * 3
+
+
+@pytest.mark.parametrize("rules", ["off nopass", "off >C"])
+def test_the_offered_rules_include_the_configured_password(starling, rules):
+    tool = Console(starling, Configured("requirepass B"))
+    tool.run(f"acl setuser {{}} default reset {rules}")
+    [finding] = [each for each in tool.findings().values() if each["text"].startswith("user default")]
+    tool.follow(finding["remedies"][-1])
+    assert (tool.cluster.valid(), tool.findings()) == (["B"] * 3, {})
+
+
+def test_the_offered_rules_include_the_password_that_release_1_2_leaves_out():
+    differences = (
+        FileEntry(DIRECTIVE, "requirepass", "<secret>", "", "file", 0, 1),
+        FileEntry(USER, "default", "on nopass ~* &* +@all", "off nopass -@all", "default", 0, 1),
+    )
+    [finding] = file_findings([NodeSettings("a:1", files=FileStatus("", CONF, "", 0, 0, differences))])
+    assert 'resetpass "${RULE1:?}"' in finding.remedies[-1].command
+    assert "nopass" not in finding.remedies[-1].command
+
+
+def test_the_remedy_for_another_user_does_not_load_a_retired_password(starling):
+    tool = Console(starling, Configured("requirepass-file secret", files={"secret": "A"}, acl=[]))
+    tool.run("call {} ACL SETUSER default resetpass >C")
+    tool.cluster.edit("", "C", "secret")
+    tool.cluster.edit("user app ", "on >B", ACL)
+    tool.follow(tool.findings()["files-differ"]["remedies"][1])
+    assert (tool.cluster.valid(), tool.cluster.valid("app")) == (["C"] * 3, ["B"] * 3)
