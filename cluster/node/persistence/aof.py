@@ -42,6 +42,8 @@ POSTPONED_MS_MAX: Final = 2000
 SYNC_INTERVAL_MS: Final = 1000
 RETRY_MS: Final = 1000
 ERROR_LOG_INTERVAL_MS: Final = 30_000
+UNWRITTEN_BYTES_MAX: Final = 32 << 20
+"""How much the buffer may grow after a write has failed. A replica cannot refuse its primary's writes."""
 _REUSED_BYTES_MAX = 4096
 
 
@@ -96,7 +98,9 @@ class AofWriter:
         self._written_bytes = self._written_offset = 0
         self._write_error = ""
         self._sync_error = ""
-        self._retry_ms = 0
+        self._retry_ms = self._failed_bytes = 0
+        self.drop_reason = ""
+        """The write error for which the buffer was dropped. It lasts until a rewrite has all the data."""
         self.folder = folder
         self.state = OFF
         self.size_bytes = 0
@@ -182,7 +186,8 @@ class AofWriter:
             self._continue_in(adopted.file, adopted.fed_bytes)
             self.flush()
         elif self.state == WAITING:
-            self.state = ON
+            self.state, self.drop_reason = ON, ""
+            self._publish_error()
             self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
             self.tick()
             self._host.update_data_proof()
@@ -233,6 +238,23 @@ class AofWriter:
         self.state = WAITING
         self._aof_buffer.is_open = True  # WAITAOF and slot imports also wait for a scheduled rewrite.
 
+    @property
+    def is_overflowing(self) -> bool:
+        growth_bytes = len(self._aof_buffer.pending) - self._failed_bytes
+        return bool(self._write_error) and growth_bytes > UNWRITTEN_BYTES_MAX
+
+    def drop_buffer(self) -> None:
+        """Frees the unwritten writes, and waits for a new base file. The present files are closed, so they
+        remain a valid copy of older data.
+        """
+        reason, fed_bytes = self._write_error, self._aof_buffer.fed_bytes
+        self._log("warning", f"Dropping the AOF buffer: {reason}. The AOF is outdated until it is rewritten.")
+        self._close()
+        self._discard_buffered(fed_bytes)  # WAITAOF and slot imports wait for positions in the dropped part.
+        self.wait_for_base()
+        self.drop_reason = reason
+        self._publish_error()
+
     def flush_and_sync(self) -> None:
         """Writes the AOF buffer and waits for an fsync, as at shutdown. A failure is only logged."""
         if self._file is None:
@@ -249,15 +271,18 @@ class AofWriter:
 
     def stop(self) -> None:
         """Writes and closes the file, and leaves its last fsync to a thread."""
-
-        def synced(failure: str) -> None:
-            if failure:
-                self._log("warning", f"Fail to fsync the AOF file: {failure}")
-
         if self._file is not None:
             if self._options.appendonly:  # Turning the AOF off must work on a disk that takes no write.
                 self.annotations.append()
             self.flush(force=True)
+        self._close()
+        self._publish_error()
+
+    def _close(self) -> None:
+        def synced(failure: str) -> None:
+            if failure:
+                self._log("warning", f"Fail to fsync the AOF file: {failure}")
+
         for file in self._files_to_sync():
             if self._unsynced_bytes:
                 _sync_soon(file, synced)
@@ -271,8 +296,7 @@ class AofWriter:
         self._aof_buffer.pending.clear()
         self._server.replication.synced_offset = -1
         self._unsynced_bytes = 0
-        self._write_error = self._sync_error = ""
-        self._publish_error()
+        self._write_error = self._sync_error = self.drop_reason = ""
 
     # Writing
 
@@ -418,6 +442,8 @@ class AofWriter:
             )
             self._world.abort(1)
         self._log_throttled("warning", f"Error writing to the AOF file: {reason}")
+        if not self._write_error:
+            self._failed_bytes = len(self._aof_buffer.pending)
         self._write_error = reason
         self._retry_ms = self._world.now_ms() + RETRY_MS
         self._publish_error()
@@ -451,7 +477,7 @@ class AofWriter:
 
     def _publish_error(self) -> None:
         """Makes the server reject writes for as long as there is an AOF write or fsync error."""
-        self._aof_buffer.error = self._write_error or self._sync_error
+        self._aof_buffer.error = self._write_error or self._sync_error or self.drop_reason
         self._server.refresh()
 
     # Cron
@@ -536,8 +562,8 @@ class AofWriter:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the last write and the last fsync succeeded."""
-        return not self._write_error and not self._sync_error
+        """Whether the last write and the last fsync succeeded, and no dropped write is still unsaved."""
+        return not self._aof_buffer.error
 
     @property
     def sync_pending_ms(self) -> int:

@@ -32,7 +32,7 @@ FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
 URGENT_RETRY_MS = 5000
-"""The longest wait for the next attempt at a first base file, without which a cluster node is sick."""
+"""The longest wait for the next attempt at a base file without which the node is sick."""
 
 _Step = Callable[[Callable[[str], None]], None]
 """Starts work that waits for the disk. Its callback receives "" or an error message."""
@@ -342,7 +342,7 @@ class AofRewriter:
         self._aof.backlog.free_disk()
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
-        if self._aof.state == WAITING and self._options.cluster_enabled:
+        if self._aof.state == WAITING and (self._options.cluster_enabled or self._aof.drop_reason):
             self._limited_until_ms = self._world.now_ms() + URGENT_RETRY_MS
         else:
             wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
@@ -368,6 +368,10 @@ class AofRewriter:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
         # This must run in the parent, because what a saving child notes is lost when it exits.
         self._note_changes()
+        if self._aof.is_overflowing:
+            self._cancel()
+            self._aof.drop_buffer()
+            self.is_scheduled, self._limited_until_ms = True, 0
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:
@@ -392,7 +396,9 @@ class AofRewriter:
 
     @property
     def blocks_shutdown(self) -> bool:
-        """Whether the first base file is being written, or is about to be."""
+        """Whether the first base file is being written, or is about to be, or must save a primary's data."""
+        if self._aof.drop_reason and self._server.replication.primary is None:
+            return True
         is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
         return self._aof.state == WAITING and (self._rewrite is not None or is_due)
 
