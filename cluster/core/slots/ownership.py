@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import reduce
+from itertools import product
 from operator import or_
 
 from starling.cluster.core.admin_commands import CommandRefused
@@ -36,11 +37,12 @@ from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.slots.forgotten import ForgottenSlots
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.outbox import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver
+from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver, Update
 from starling.protocol.gossip.slotset import without
 
 OUTBIDS_MAX = 8
@@ -70,6 +72,7 @@ class Slots:
         self._me, self._settings = self._members.me, self._env.settings
         self._remind_ms: int | None = None
         self._outbids_left = 0
+        self._forgotten = ForgottenSlots()
         self._override_ends_ms: int | None = None
         self._stale: set[str] = set()
         """The ids of the members that claim slots they do not own. Only these members and a slot's current
@@ -110,10 +113,14 @@ class Slots:
             # our current claim with a higher version.
             if fact.version > self._me.claim_version:
                 self._announcer.claim(above=fact.version)
+            if not fact.primary_id and fact.config_epoch == self._forgotten.config_epoch:
+                self._forgotten.report(without(fact.slots, self._me.claims), self._env.now_ms)
+                self._recover_forgotten()
             return False
         peer = self._members.get(fact.node_id)
         if peer is None or not _is_news(peer, fact):
             return False
+        previous = peer.claim_fact()
         before = peer.claims | (peer.owned if fact.primary_id else 0)
         epoch_changed = peer.config_epoch != fact.config_epoch
         # A reshard between two other shards sends a claim for every slot, and nodes.conf can be large.
@@ -146,7 +153,37 @@ class Slots:
         self.resolve(changed)
         self._note_stale(peer)
         self._config_epoch.settle_collision(peer)
+        if not (epoch_changed or peer.is_replica or self._settings.write_acks):
+            self._report_dropped(peer, previous)
+        self._recover_forgotten()
         return True
+
+    def _report_dropped(self, peer: Peer, previous: ClaimFact) -> None:
+        """Returns a member's previous claim to it, if it may have forgotten some slots (forgotten.py)."""
+        if not previous.primary_id and self._unclaimed(without(previous.slots, peer.claims)):
+            # A burst may be holding back our own claim. UDP arrives before a replica can replace the member.
+            for claim, reliable in product((self._me.claim_fact(), previous), (False, True)):
+                self._outbox.send(peer, Update(*self._outbox.header(), claim), reliable=reliable)
+
+    def _unclaimed(self, slots: int) -> int:
+        owners = self._slot_map.owners.among(slots) if slots else ()
+        return without(slots, reduce(or_, (self._members.peers[each].claims for each in owners), 0))
+
+    def _recover_forgotten(self) -> None:
+        """Completes the moves that our restart has interrupted. This takes no new config epoch, which would
+        beat a later owner of these slots.
+        """
+        slots = self._unclaimed(self._forgotten.reported(self._env.now_ms))
+        if not slots or self._me.is_replica or self._settings.write_acks:
+            return
+        self._outbox.trace("warning", f"Completing the move of {slots.bit_count()} slots that have no owner")
+        if self._forgotten.was_target:
+            self.claim(slots)
+            return
+        for node_id, listed in self._forgotten.pop(slots).items():
+            if (owner := self._members.get(node_id)) is not None:
+                self._hand_over(listed, self._members.current_primary(owner))
+        self._remind()
 
     def admit_restored(self, claim: ClaimFact) -> None:
         """A claim from nodes.conf has no version. This keeps it from losing to an older one that we have."""
@@ -472,7 +509,13 @@ class Slots:
         """Gives one of our slots to `owner`, for SETSLOT NODE. Clients are redirected at once, but this node
         keeps announcing the slot until `owner` does, so that other nodes never see it unassigned.
         """
-        slots = 1 << slot
+        if not self._settings.write_acks:
+            # The new owner needs this epoch anyway. It shows after a restart that we were not the target.
+            self._epochs.see(self._me.config_epoch + 1)
+        self._hand_over(1 << slot, owner)
+
+    def _hand_over(self, slots: int, owner: Peer) -> None:
+        self._forgotten.pop(slots)
         # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
         self._states.hand_over_epoch = self._me.config_epoch
@@ -514,6 +557,7 @@ class Slots:
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Announces to the cluster that this node owns these slots, and starts to serve them at once."""
         self._states.apply(SlotEvent.CLAIM, slots)
+        self._forgotten.pop(slots)
         self._slot_map.marks.drop_accepted(slots)
         if imported:
             self._note_sources(slots)
@@ -533,6 +577,7 @@ class Slots:
     def take_over(self, slots: int) -> None:
         """Recomputes the owners of the slots that this node has just inherited in a failover."""
         self._states.apply(SlotEvent.TAKE_OVER, slots)
+        self._forgotten = ForgottenSlots()
         # Slots that this node imported when it was last a primary may have moved on since.
         self._states.apply(SlotEvent.PROMOTED, slotset.ALL_SLOTS)
         self.resolve(slots)
@@ -575,6 +620,7 @@ class Slots:
 
     def restore(self) -> None:
         """Assigns the slots loaded from nodes.conf, in which no two claims overlap."""
+        self._forgotten = ForgottenSlots(self._members.others, self._me.config_epoch, self._epochs.current)
         for peer in self._members.peers.values():
             if peer.claims:
                 self._assign(peer.claims, {peer.node_id: peer.claims})
@@ -582,6 +628,7 @@ class Slots:
     def clear(self) -> None:
         """Unassigns all slots and drops all claims, for CLUSTER RESET."""
         self._states.apply(SlotEvent.RESET, slotset.ALL_SLOTS)
+        self._forgotten = ForgottenSlots()
         self._override_ends_ms = None
         self._members.set_my_claims(0)
         for peer in self._members.others:
