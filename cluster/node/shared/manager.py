@@ -15,6 +15,7 @@ from starling.cluster.core.data.shared_content import EMPTY, Content, Entry, Key
 from starling.cluster.core.data.shared_io import SharedAnswered, SharedApplied, SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.config.comparison import evaluate
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
@@ -100,6 +101,7 @@ class SharedManager:
         self._reported: SharedApplied | None = None
         self._report_by_ms = self._retry_at_ms = 0
         self._is_unsaved = False
+        server.users.are_passwords_stored = self._are_passwords_stored
 
     # Called by the node
 
@@ -204,8 +206,6 @@ class SharedManager:
         if DEFAULT_USER in changed and REQUIREPASS in entries:
             changed.add(REQUIREPASS)
         self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
-        rules = credentials(self._content.get(*DEFAULT_USER).value)
-        self._server.users.shared_hashes = [rule[1:] for rule in rules if rule.startswith(b"#")]
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
         self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), old)
@@ -389,6 +389,18 @@ class SharedManager:
         self._apply([key for key in self._entries if key[0] == Kind.USER])
         self._log_conflicts()
 
+    def _are_passwords_stored(self) -> bool:
+        """Shared passwords survive a restart without a saved hash. But files that override an outdated
+        password file must go on doing so, or its password would become valid on an empty disk.
+        """
+        tracker, valid = self._precedence.tracker, set(credentials(self._current(DEFAULT_USER)))
+        is_shared = valid == set(credentials(self._content.get(*DEFAULT_USER).value))
+        found = tracker.configuration if is_shared and tracker.read_files() else None
+        if found is None or not found.options.is_external("requirepass"):
+            return False
+        external = {password_rule(directive_value(found.options, "requirepass"))}
+        return external == valid or external == _logins(evaluate(*found).users[DEFAULT_USER])
+
     def before_saving(self) -> ServerOptions:
         options, precedence = copy(self._server.options), self._precedence
         found = precedence.tracker.configuration if precedence.tracker.read_files() else None
@@ -424,8 +436,6 @@ class SharedManager:
             password_rule(password)
         ]:
             changed[REQUIREPASS] = password
-        if users:
-            self._server.users.note_saved()
         self._precedence.saved(kinds, changed, self._server.users)
         self._save()
         self._precedence.file.wait(_FINAL_SAVE_MS)

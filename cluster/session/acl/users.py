@@ -5,7 +5,7 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
 from starling.cluster.session.acl.member import MEMBER, MemberLogin
@@ -41,10 +41,8 @@ class Users:
         self.had_external_password = False
         self._fallback_hash = b""
         """The hash of the external password, or of the one that CONFIG SET has put in its place."""
-        self._uses_external = False
-        """Whether the users, as last loaded or saved, let `default` in with only the external password."""
-        self.shared_hashes: list[bytes] = []
-        """The default user's passwords in the cluster's shared state."""
+        self.are_passwords_stored: Callable[[], bool] = lambda: False
+        """Whether a save can leave the default user's passwords to the cluster's shared state."""
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
         for rule in (b"+@all", b"~*", b"&*", b"on", b"nopass"):
             self.default.change(rule)
@@ -132,7 +130,6 @@ class Users:
     def _keep_external_password(self) -> None:
         if self._fallback_hash and not self.default.passwords:
             self.default.change(b"#" + self._fallback_hash)
-        self._uses_external = self.default.enabled and self.default.passwords == [self._external_hash]
 
     # Config and ACL files
 
@@ -177,7 +174,6 @@ class Users:
             del self._users[name]
         for user in found:
             self._put(user)
-        self._uses_external = found._uses_external
 
     def read(self, text: str, path: str) -> Iterator[str]:
         """Adds the users defined in an ACL file, and yields a message for each invalid line."""
@@ -229,16 +225,9 @@ class Users:
             lines.append(as_text(b" ".join((user.name, *rules))))
         return lines
 
-    def note_saved(self) -> None:
-        self._uses_external = self.default.enabled and self._leaves_out_passwords()
-
     def _leaves_out_passwords(self) -> bool:
-        """Shared passwords survive a restart anyway. But if the files have overridden the external password
-        so far, they must go on doing so, or it would become valid on an empty disk.
-        """
-        passwords = self.default.passwords
-        is_shared = self._uses_external and set(passwords) == set(self.shared_hashes)
-        return bool(self._external_hash) and (is_shared or passwords in ([], [self._external_hash]))
+        external = self._external_hash
+        return bool(external) and (self.default.passwords == [external] or self.are_passwords_stored())
 
 
 def check_line(args: Sequence[str], names: Iterable[str]) -> str | None:

@@ -71,12 +71,14 @@ def test_a_rewrite_after_a_rotation_leaves_a_requirepass_line_in_charge():
     assert valid_on_empty_disks(cluster) == ["C"] * 3
 
 
-def test_a_save_does_not_revive_a_password_file_that_a_line_overrides(starling):
-    acl = ["user default on >B ~* &* +@all"]
-    tool = Console(starling, Configured("requirepass-file secret", files={"secret": "A"}, acl=acl))
-    tool.cluster.rotate("C")
-    tool.run("call {} ACL SAVE")
-    assert valid_on_empty_disks(tool.cluster) == ["C"] * 3
+def test_a_saved_line_overrides_the_password_file_only_until_that_is_current(starling):
+    tool = Console(starling, cluster := Configured("requirepass-file secret", files={"secret": "A"}, acl=[]))
+    cluster.rotate("B")
+    cluster.edit("user default ", "on >B ~* &* +@all", ACL)
+    for password in "AB":
+        cluster.edit("", password, "secret")
+        tool.run("call {} ACL SAVE")
+        assert any("#" in line for line in cluster.lines(cluster.hosts[0], ACL)) == (password == "A")
 
 
 @pytest.mark.parametrize("rules", ["off nopass", "off >C"])
