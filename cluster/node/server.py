@@ -305,6 +305,7 @@ class ServerNode:
         only after the earlier ones have run.
         """
         self.clock.refresh()
+        yield "stalls", self.clients.stalls.tick
         if self.server.faults.pauses_cron:
             return
         if self.is_loaded:

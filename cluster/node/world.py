@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final, Literal, NoReturn, Protocol
+from typing import Any, Final, Literal, NamedTuple, NoReturn, Protocol
 
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
@@ -56,6 +56,14 @@ class Timer(Protocol):
     def cancel(self) -> None: ...
 
 
+class IdleTimes(NamedTuple):
+    """How long ago the kernel last sent data, received data, and received any packet on a connection."""
+
+    output_ms: int
+    input_ms: int
+    packet_ms: int
+
+
 class Link(Protocol):
     """A TCP, TLS or Unix socket connection."""
 
@@ -90,6 +98,9 @@ class Link(Protocol):
 
     def is_closing(self) -> bool:
         """Returns whether either side has ended the connection, even if that has not been read yet."""
+
+    def idle_times(self) -> IdleTimes | None:
+        """Returns None if the system does not report them."""
 
 
 class Endpoint(Protocol):

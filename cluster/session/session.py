@@ -72,6 +72,10 @@ class Connection:
         """Returns whether either side has ended the connection, even if that has not been read yet."""
         return False
 
+    def has_timed_out(self) -> bool:
+        """Returns whether the client has given up while this node was stalled."""
+        return False
+
 
 _NO_CONNECTION = Connection()
 

@@ -257,3 +257,31 @@ def test_a_hand_over_delivers_a_long_reply_to_a_client_that_goes_on_sending() ->
                 assert len(reply.read(size)) == size
                 with suppress(ConnectionResetError):  # The node may close before it has read the PING.
                     assert not reply.read()
+
+
+@needs_pollrdhup
+@pytest.mark.parametrize("shape", [{"unsharded": True}, {"one_address": True, "replicas": 0}], ids=str)
+def test_a_resumed_node_drops_the_write_of_a_client_that_has_timed_out(shape) -> None:
+    with Cluster(node_timeout_ms=60_000, cluster_settle_ms=100, **shape) as cluster:
+        owner = cluster.primary_of("k")
+        entry = next(each for each in cluster.nodes if each is not owner)
+        node, other = psutil.Process(entry.pid), redis.Redis(owner.host, owner.standalone_port)
+        admin = redis.Redis(entry.host, entry.port)
+        dial = partial(socket.create_connection, (entry.host, entry.standalone_port), 60)
+        for timeout_s in (0.15, 0.6):
+            with dial() as established, dial() as patient:
+                established.sendall(b"SET k first\r\n")
+                assert established.recv(100) == b"+OK\r\n"
+                node.suspend()
+                until("the node to stop", lambda: node.status() == psutil.STATUS_STOPPED)
+                for client in (established, dial()):
+                    client.sendall(b"SET k old\r\n")
+                    client.settimeout(timeout_s)
+                    with client, pytest.raises(TimeoutError):
+                        client.recv(100)
+                patient.sendall(b"SET {k}other 1\r\n")
+                other.set("k", "new")
+                node.resume()
+                assert patient.recv(100) == b"+OK\r\n"
+            until("the clients to leave", lambda: not admin.info()["relay_connections"])
+            assert other.get("k") == b"new", timeout_s

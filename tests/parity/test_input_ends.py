@@ -17,7 +17,7 @@ from random import Random
 
 import pytest
 
-from starling.cluster.node.clients.registry import GAVE_UP_MS
+from starling.cluster.node.clients.stalls import GAVE_UP_MS
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Cluster, Server
 from starling.tools.admin.common.waiting import WaitTimeoutError

@@ -10,6 +10,7 @@ from starling.cluster.node.clients.registry cimport Clients
 from starling.cluster.node.clients.replies cimport ReplyQueue
 from starling.cluster.node.clients.requests cimport RequestQueue
 from starling.cluster.node.clients.router cimport RequestRouter
+from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.server.context cimport Context
 from starling.cluster.session.session cimport Session
@@ -35,6 +36,7 @@ cdef class ClientConnection(WaitingConnection):
     cdef ReplyQueue _replies
     cdef RequestRouter _router
     cdef LinkOutput _output
+    cdef StallCheck _stall_check
     cdef OutputLimit _output_limit
     cdef object _state, _origin, _link, _timer
     cdef bint _is_running, _is_yielding, _is_paused, _is_limited
@@ -43,6 +45,7 @@ cdef class ClientConnection(WaitingConnection):
 
     cdef _apply(self, object event)
     @cython.locals(context=Context, local_address=tuple, session=Session)
+    cpdef admit(self, object link, StallCheck stall_check)
     cpdef connected(self, object link)
     cpdef received(self, bytes data)
     cpdef peer_closed(self)

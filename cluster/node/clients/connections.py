@@ -27,6 +27,7 @@ from starling.cluster.node.clients.replies import ReplyQueue
 from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
+from starling.cluster.node.clients.stalls import TIMED_OUT, StallCheck
 from starling.cluster.node.clients.states import TRANSITIONS, Event, State
 from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link, Timer
@@ -103,6 +104,10 @@ class ClientConnection(WaitingConnection):
     # Events of the link
 
     def connected(self, link: Link) -> None:
+        self.admit(link, StallCheck(self._clients.stalls, link))
+
+    def admit(self, link: Link, stall_check: StallCheck) -> None:
+        """Like connected(), for a client that standalone-port may have held for a while."""
         clients, origin, local_address = self._clients, self._origin, link.local_address
         if (refusal := clients.refusal(origin, link)) is not None:
             self._apply(Event.FREE)
@@ -110,7 +115,7 @@ class ClientConnection(WaitingConnection):
             link.write(refusal)
             link.close()
             return
-        self._link, self._output = link, output_of(link)
+        self._link, self._output, self._stall_check = link, output_of(link), stall_check
         clients.server.clock.refresh()
         session = self.session = clients.engine.open(
             format_address(link.peer_address), format_address(local_address), self.deliver, self._kill
@@ -127,7 +132,7 @@ class ClientConnection(WaitingConnection):
         if self._router is None:
             self._requests.reader.on_pipeline = context.prefetch_keys
         else:
-            self._router.open(session, link, self.run)
+            self._router.open(session, link, stall_check, self.run)
         session.refresh()
         clients.connections[session.id] = self
         self._update_login()
@@ -156,6 +161,7 @@ class ClientConnection(WaitingConnection):
             if wait is not None and wait.reason is WaitReason.PAUSE and not server.paused(writes=True):
                 self._apply(Event.WAIT)  # The pause has ended, and the request only awaits its retry.
             self._apply(Event.END)
+            self._stall_check.input_ended()
             if self._router is not None:
                 self._router.end_input(by_client=True)
             self.run()
@@ -317,6 +323,10 @@ class ClientConnection(WaitingConnection):
             if argv is None:
                 if not requests.is_drained:
                     self._yield()
+                return
+            if router is not None and self._stall_check.found_timeout:
+                self._replies.add(ErrorReply(TIMED_OUT), 2, None)
+                self._apply(Event.STOP)
                 return
             if router is not None and router.route(argv):
                 self._replies.pending.append(None)
@@ -493,6 +503,7 @@ class ClientConnection(WaitingConnection):
         if self.session.kind is _REPLICA:
             traffic.bytes_written_to_replicas += size
         self.account.written_bytes += size
+        self._stall_check.is_unanswered = False
         self._output.write(data)
         if self.account.unsent_bytes():
             self.check_output()
@@ -595,3 +606,6 @@ class ClientConnection(WaitingConnection):
 
     def is_closing(self) -> bool:
         return self._link is None or self._link.is_closing()
+
+    def has_timed_out(self) -> bool:
+        return self._stall_check.has_timed_out()

@@ -12,7 +12,7 @@ from starling.protocol.reused_lists cimport drop_all
 
 @cython.final
 cdef class Clients:
-    cdef public object host, now_ms
+    cdef public object host, now_ms, stalls
     cdef readonly Server server
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks

@@ -16,6 +16,7 @@ from starling.cluster.node.clients.addresses import (
 from starling.cluster.node.clients.drain import Draining
 from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
+from starling.cluster.node.clients.stalls import Stalls
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.clients.unauthenticated import Evictable, UnauthenticatedClients
 from starling.cluster.node.runtime.hooks import RequestHooks
@@ -31,10 +32,6 @@ from starling.protocol.reused_lists import drop_all
 
 CHECKED_AT_ONCE = 200
 """How many connections the periodic check handles per loop iteration, in under a millisecond."""
-GAVE_UP_MS = 20
-"""A client that ends its input after waiting this long for a reply has timed out, unlike `nc -N`. It may have
-retried since, so its requests are not carried over to another primary.
-"""
 ENDED_GRACE_MS = 1000
 """At maxclients, a new client replaces one whose input ended this long ago. Otherwise the clients that time
 out on one hung shard would lock out those of all others.
@@ -92,6 +89,7 @@ class Clients:
         self.now_ms, self._after_requests = host.world.now_ms, host.after_requests
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
+        self.stalls = Stalls(host.world)
         self.connections: dict[int, OpenConnection] = {}
         self.stream_count = 0
         """How many of them are streams of routed clients, which count only on their entry node."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from starling.cluster.node.clients.stalls import StallCheck
 from starling.cluster.node.world import Link
 from starling.cluster.session.session import Session
 
@@ -11,7 +12,9 @@ from starling.cluster.session.session import Session
 class RequestRouter:
     """Runs one client's requests on other nodes. It is a base class, so that compiled calls are direct."""
 
-    def open(self, session: Session, link: Link, on_change: Callable[[], None]) -> None:
+    def open(
+        self, session: Session, link: Link, stall_check: StallCheck, on_change: Callable[[], None]
+    ) -> None:
         raise NotImplementedError
 
     def begin(self, is_backed_up: bool) -> None:

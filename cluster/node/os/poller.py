@@ -22,11 +22,12 @@ from starling.cluster.node.os.readiness import (
     has_hung_up,
     has_unsent_output,
     new_poll_set,
+    tcp_idle_times,
 )
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
 from starling.cluster.node.runtime.link_output import LinkOutput
-from starling.cluster.node.world import Endpoint
+from starling.cluster.node.world import Endpoint, IdleTimes
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState
 from starling.cluster.store.clock import Clock
@@ -210,6 +211,7 @@ class Poller:
 
     def run_as_batch(self, serve: Callable[[], None]) -> None:
         """See World.run_as_batch()."""
+        self._flush()  # Requests for other nodes must not grow old behind this batch's fsync.
         self.is_in_batch = True
         try:
             self.before()
@@ -395,6 +397,9 @@ class SocketLink(LinkOutput):
     def is_closing(self) -> bool:
         """Asks the kernel, because the end may wait behind other input, or later in this batch."""
         return self._is_ending or self._has_peer_closed or has_hung_up(self._descriptor)
+
+    def idle_times(self) -> IdleTimes | None:
+        return tcp_idle_times(self._sock)
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.

@@ -5,7 +5,11 @@ from __future__ import annotations
 import fcntl
 import select
 import selectors
+import socket
+import struct
 from typing import Final, Protocol
+
+from starling.cluster.node.world import IdleTimes
 
 READING: Final = select.POLLIN
 WRITING: Final = select.POLLOUT
@@ -15,6 +19,8 @@ _HANG_UP: Final[int] = select.POLLHUP | select.POLLERR | getattr(select, "POLLRD
 """Linux reports a FIN as POLLRDHUP, and macOS as POLLHUP."""
 
 _SIOCOUTQNSD: Final = 0x894B
+_TCP_INFO_TIMES: Final = struct.Struct("44xI4xII")
+"""tcpi_last_data_sent, tcpi_last_data_recv and tcpi_last_ack_recv in Linux's struct tcp_info."""
 
 MULTIPLEXING_API: Final = next(name for name in ("epoll", "kqueue", "poll") if hasattr(select, name))
 
@@ -90,3 +96,13 @@ def has_hung_up(descriptor: int) -> bool:
     poll.register(descriptor, READING | _HANG_UP)
     events = poll.poll(0)
     return bool(events and events[0][1] & _HANG_UP)
+
+
+def tcp_idle_times(sock: socket.socket) -> IdleTimes | None:
+    if MULTIPLEXING_API != "epoll":  # Other systems lack TCP_INFO, or leave these fields empty.
+        return None
+    try:
+        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_TIMES.size)
+    except OSError:
+        return None
+    return IdleTimes(*_TCP_INFO_TIMES.unpack(info)) if len(info) == _TCP_INFO_TIMES.size else None

@@ -142,6 +142,9 @@ class Submitter:
         core, content = self._core, self._core.shared.content
         if self._world.now_ms() > change.since_ms + _QUEUED_MS_MAX:
             return ErrorReply(b"TRYAGAIN Other shared changes took too long. Nothing was changed.")
+        # Unless this node coordinates, the client may have made a newer change through another one.
+        if change.session and change.session.connection.has_timed_out() and not core.autopilot.is_coordinator:
+            return ErrorReply(b"TRYAGAIN This node was stalled when the input ended. Nothing was changed.")
         draft = self.new_draft()
         was_protected = _is_protected(draft)
         reply = change.plan(draft)

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.standalone.tunnel cimport Stream
 
 cdef Py_ssize_t _UNSENT_BYTES_MAX
@@ -11,6 +12,7 @@ cdef class StandaloneClient:
     cdef public bint by_tls, has_ended, is_closed
     cdef object _held, _local, _serve, _offered, _input_ms, _open_ms
     cdef Stream _stream
+    cdef StallCheck _stall_check
 
     @cython.locals(stream=Stream)
     cpdef received(self, bytes data)
@@ -19,6 +21,7 @@ cdef class StandaloneClient:
 @cython.final
 cdef class _Replies:
     cdef object _client, _write, _unsent_bytes, _stream, _recheck_ms
+    cdef StallCheck _stall_check
     cdef Py_ssize_t _unchecked_bytes
 
     cpdef received(self, bytes data)

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.drain import LINGER_MS, drain
-from starling.cluster.node.clients.registry import GAVE_UP_MS
+from starling.cluster.node.clients.stalls import GAVE_UP_MS, TIMED_OUT, StallCheck, Stalls
 from starling.cluster.node.standalone.tunnel import ABORTED, Stream, Tunnel
-from starling.cluster.node.world import HalfCloseEndpoint, Link, World
+from starling.cluster.node.world import Link, World
 
 _HELD_BYTES_MAX: Final = 1 << 14
 _UNSENT_BYTES_MAX: Final = 1 << 16
@@ -24,6 +25,7 @@ class ClientOwner(Protocol):
     """What a client needs from StandalonePort, which documents the methods."""
 
     world: World
+    stalls: Stalls
     unauthenticated: dict[StandaloneClient, None]
 
     def arrived(self, client: StandaloneClient) -> None: ...
@@ -47,19 +49,20 @@ class StandaloneClient:
         """When the client connected, sent its first byte, and was last known not to have ended its input."""
         self.has_ended = self.is_closed = False
         self._held = b""
-        self._local: HalfCloseEndpoint | None = None
+        self._local: ClientConnection | None = None
         self._serve: Callable[[bytes], None] | None = None
         self._stream: Stream | None = None
         self._offered: Stream | None = None
 
-    def serve_here(self, connection: HalfCloseEndpoint) -> None:
+    def serve_here(self, connection: ClientConnection) -> None:
         self._local, self._serve = connection, connection.received
-        connection.connected(self.link)
+        connection.admit(self.link, self._stall_check)
         self._release()
 
     def offer(self, tunnel: Tunnel) -> None:
         """Asks the primary to accept this client. The owner then gets accepted() or returned()."""
-        self._offered = tunnel.open(self.link, _Replies(self, self.link), by_tls=self.by_tls)
+        replies = _Replies(self, self.link, self._stall_check)
+        self._offered = tunnel.open(self.link, replies, self._stall_check, by_tls=self.by_tls)
 
     def refuse(self, error: bytes) -> None:
         self.link.write(error)
@@ -72,6 +75,8 @@ class StandaloneClient:
 
     def has_given_up(self) -> bool:
         """The port asks this regularly, which also finds an end behind input that is not being read."""
+        if self._stall_check.has_timed_out():
+            return True
         if self.has_ended or (len(self._held) >= _HELD_BYTES_MAX and self.link.is_closing()):
             return self._open_ms - self._input_ms >= GAVE_UP_MS
         self._open_ms = self.owner.world.now_ms()
@@ -103,7 +108,7 @@ class StandaloneClient:
     # The client's socket
 
     def connected(self, link: Link) -> None:
-        self.link = link
+        self.link, self._stall_check = link, StallCheck(self.owner.stalls, link)
         self.since_ms = self.owner.world.now_ms()
         self.owner.arrived(self)
 
@@ -123,6 +128,7 @@ class StandaloneClient:
 
     def peer_closed(self) -> None:
         self.has_ended, self._open_ms = True, self.owner.world.now_ms()
+        self._stall_check.input_ended()
         if self._stream is not None:
             self._stream.end()
         elif self._local is not None:
@@ -159,6 +165,8 @@ class StandaloneClient:
         elif reason == ABORTED or (reason and self.link.unsent_bytes()):
             self.close_link()
         else:
+            if self._stream.has_dropped_output and not reason:
+                self.link.write(b"-%b\r\n" % TIMED_OUT)
             self.link.resume_reading()
             drain(self.owner.world, {self: self.owner.world.now_ms() + LINGER_MS})
 
@@ -166,8 +174,8 @@ class StandaloneClient:
 class _Replies:
     """The handler of a relayed client's stream, which copies the primary's output to the client."""
 
-    def __init__(self, client: StandaloneClient, link: Link) -> None:
-        self._client = client
+    def __init__(self, client: StandaloneClient, link: Link, stall_check: StallCheck) -> None:
+        self._client, self._stall_check = client, stall_check
         self._write, self._unsent_bytes = link.write, link.unsent_bytes
         self._stream: Link | None = None
         self._unchecked_bytes = 0
@@ -179,6 +187,7 @@ class _Replies:
 
     def received(self, data: bytes) -> None:
         self._write(data)
+        self._stall_check.is_unanswered = False
         self._unchecked_bytes += len(data)
         if self._unchecked_bytes >= _UNSENT_BYTES_MAX:
             self._unchecked_bytes = self._recheck_ms = 0

@@ -25,7 +25,7 @@ class StandalonePort(ABC):
     """Holds the port's clients for `standalone-wait-ms` while they cannot be served."""
 
     def __init__(self, clients: Clients, core: Core) -> None:
-        self.world = clients.host.world
+        self.world, self.stalls = clients.host.world, clients.stalls
         self._clients = clients
         self._server = clients.host.server
         self._options = clients.host.options

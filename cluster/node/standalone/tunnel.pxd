@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.node.standalone.frames cimport decode_header, encode_frame
 
@@ -21,9 +22,13 @@ cdef class Tunnel:
     cdef bytes _partial
     cdef Py_ssize_t _unchecked_bytes
     cdef dict _stalled
+    cdef list _frames, _senders
 
     @cython.locals(size=Py_ssize_t)
-    cdef send(self, object stream_id, object data)
+    cdef send(self, Stream stream, object data)
+    cdef _write(self, bytes frame)
+    @cython.locals(senders=list, frames=list, dropped=set, stream=Stream)
+    cpdef _flush(self)
     @cython.locals(
         at=Py_ssize_t, size=Py_ssize_t, start=Py_ssize_t, end=Py_ssize_t, length=Py_ssize_t, kind=cython.int,
         stream=Stream, stream_id=cython.uint,
@@ -33,6 +38,8 @@ cdef class Tunnel:
 
 cdef class Stream(LinkOutput):
     cdef public object id, peer_address, local_address, client, on_drained, on_login
+    cdef StallCheck stall_check
+    cdef readonly bint has_dropped_output
     cdef Tunnel _tunnel
     cdef object _endpoint, _on_input, _output
     cdef bint _is_connected, _is_paused, _is_end_due, _has_peer_ended, _is_silent

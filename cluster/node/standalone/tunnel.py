@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from starling.cluster.node.clients.stalls import StallCheck
 from starling.cluster.node.runtime.link_output import LinkOutput, output_of
 from starling.cluster.node.standalone.frames import decode_header, encode_frame
 from starling.cluster.node.world import Endpoint, Link, World
@@ -76,7 +77,9 @@ class Carrier(Protocol):
 class Tunnel:
     """One end of a tunnel, after the handshake. `accept` is None on a relay."""
 
-    def __init__(self, world: World, link: Carrier, accept: Accept | None = None) -> None:
+    def __init__(
+        self, world: World, link: Carrier, accept: Accept | None = None, *, is_loopback: bool = False
+    ) -> None:
         self.world = world
         self.streams: dict[int, Stream] = {}
         self.is_closed = self.is_backed_up = False
@@ -86,21 +89,27 @@ class Tunnel:
         """The other end, if that is on this node too. It knows earlier that a client has gone."""
         self._link_output = output_of(link)
         self._accept = accept
+        self._frames: list[bytes] | None = [] if accept is None and not is_loopback else None
+        """A relay's output waits here until the batch ends, because the node can stall in mid-batch."""
+        self._senders: list[Stream] = []
+        """The streams that have data among those frames."""
         self._last_id = 0
         self._partial = b""
         self._unchecked_bytes = 0
         self._stalled: dict[Stream, None] = {}
         """The streams that have data and credit but wait for the tunnel, in order."""
 
-    def open(self, client: Link, endpoint: Endpoint, *, by_tls: bool) -> Stream:
+    def open(
+        self, client: Link, endpoint: Endpoint, stall_check: StallCheck | None = None, *, by_tls: bool
+    ) -> Stream:
         """Opens a stream for a client. `endpoint` gets connected() once the primary has accepted it."""
         self._last_id = (self._last_id + 1) & 0xFFFFFFFF
         while self._last_id in self.streams:
             self._last_id = (self._last_id + 1) & 0xFFFFFFFF
         stream = Stream(self, self._last_id, client.peer_address, client.local_address, endpoint)
-        stream.client = client
+        stream.client, stream.stall_check = client, stall_check
         payload = " ".join(map(str, (*client.peer_address, *client.local_address, int(by_tls)))).encode()
-        self._link_output.write(encode_frame(stream.id, OPEN, len(payload), payload))
+        self._write(encode_frame(stream.id, OPEN, len(payload), payload))
         return stream
 
     def abort(self) -> None:
@@ -122,17 +131,42 @@ class Tunnel:
 
     def signal(self, stream_id: int, kind: int, value: int = 0) -> None:
         """Sends a frame that has no payload."""
-        self._link_output.write(encode_frame(stream_id, kind, value, b""))
+        self._write(encode_frame(stream_id, kind, value, b""))
 
-    def send(self, stream_id: int, data: bytes | bytearray | memoryview) -> None:
+    def send(self, stream: Stream, data: bytes | bytearray | memoryview) -> None:
         size = len(data)
-        self._link_output.write(encode_frame(stream_id, DATA, size, data))
+        self._write(encode_frame(stream.id, DATA, size, data))
+        if self._frames is not None:
+            self._senders.append(stream)
         self._unchecked_bytes += size
         if self._unchecked_bytes >= FRAME_BYTES_MAX:
             self._unchecked_bytes = 0
             if not self.is_backed_up and self.link.unsent_bytes() > _BACKLOG_BYTES_MAX:
                 self.is_backed_up = True
                 self.world.call_at(self.world.now_ms() + _RECHECK_MS, self._recheck)
+
+    def _write(self, frame: bytes) -> None:
+        if self._frames is None:
+            self._link_output.write(frame)
+            return
+        if not self._frames:
+            self.world.call_soon(self._flush)
+        self._frames.append(frame)
+
+    def _flush(self) -> None:
+        """Sends a relay's frames, without the requests of clients that have timed out during a stall."""
+        senders, self._senders, dropped = self._senders, [], set()
+        for stream in senders:
+            if stream.stall_check is not None and stream.stall_check.has_timed_out():
+                stream.drop_output()
+                dropped.add((stream.id, DATA))
+        frames, self._frames = self._frames or [], []
+        for frame in frames:
+            if dropped:
+                stream_id, kind, _ = decode_header(frame, 0)
+                if (stream_id, kind) in dropped:
+                    continue
+            self._link_output.write(frame)
 
     def stall(self, stream: Stream) -> None:
         self._stalled[stream] = None
@@ -187,7 +221,7 @@ class Tunnel:
         endpoint = self._accept(parts[4] == "1", (peer, self.link.peer_address))
         if endpoint is None or isinstance(endpoint, bytes):
             if endpoint:
-                self.send(stream_id, endpoint)
+                self._write(encode_frame(stream_id, DATA, len(endpoint), endpoint))
             self.signal(stream_id, ABORT)
             return
         stream = Stream(self, stream_id, peer, (parts[2], int(parts[3])), endpoint)
@@ -205,6 +239,8 @@ class Stream(LinkOutput):
         self.peer_address, self.local_address = peer, local
         self.client: Link | None = None
         """On a relay, the client's own connection."""
+        self.stall_check: StallCheck | None = None
+        self.has_dropped_output = False
         self.on_drained: Callable[[], None] | None = None
         """Called when output that had to wait has all been sent."""
         self.on_login: Callable[[bool], None] | None = None
@@ -234,7 +270,7 @@ class Stream(LinkOutput):
         fits = size <= self._credit_bytes and size <= FRAME_BYTES_MAX
         if fits and not (self._unsent_bytes or self._tunnel.is_backed_up):
             self._credit_bytes -= size
-            self._tunnel.send(self.id, data)
+            self._tunnel.send(self, data)
             return
         if self._output is None:
             self._output = deque()
@@ -266,6 +302,9 @@ class Stream(LinkOutput):
             return False
         twin: Stream | None = self._tunnel.entry_end.streams.get(self.id)
         return twin is None or bool(twin._ending) or (twin.client is not None and twin.client.is_closing())
+
+    def idle_times(self) -> None:
+        """Only the relay's kernel knows them."""
 
     def report_login(self, *, is_logged_in: bool) -> None:
         """Lets the relay, which parses no requests, know which clients to close first at its own limits."""
@@ -313,6 +352,13 @@ class Stream(LinkOutput):
         self.end()
         self._is_silent = not self._is_paused
 
+    def drop_output(self) -> None:
+        """Sends no more data. The replies to what was sent earlier still arrive."""
+        self.has_dropped_output = True
+        if self._output is not None or not self._ending:
+            self._output, self._unsent_bytes = None, 0
+            self._end_with(self._ending or END)
+
     def arrived(self, data: bytes) -> None:
         if self._is_paused or self._input:
             self._input += data
@@ -354,7 +400,7 @@ class Stream(LinkOutput):
                 output.appendleft(piece[size:])
             self._credit_bytes -= size
             self._unsent_bytes -= size
-            self._tunnel.send(self.id, piece[:size])
+            self._tunnel.send(self, piece[:size])
         if not output:
             self._output = None
             if self._ending:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import socket
+from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -18,6 +19,8 @@ from starling.tools.sim.recording import PLAIN
 _PORT = 6379
 DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
 _REPLY_S = 4.0
+_IMPATIENT_S = 1.0
+_POLL_S = 0.05
 _HALF_CLOSED_SHARE = 0.15
 _OUTAGE_ERROR = re.compile(
     r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|ERR .* lost) "
@@ -54,10 +57,36 @@ class PlainClient(HistoryClient):
             slots = rng.sample(self._state.slots, rng.choice((1, 2, 3)))
             commands = [self._draw_command(slots) for _ in range(rng.choice((1, 4, 12)))]
             connection.is_last_pipeline = rng.random() < _HALF_CLOSED_SHARE
-            if not self._exchange(connection, commands) or connection.is_last_pipeline:
+            if not self._exchange(connection, commands, self._operations) or connection.is_last_pipeline:
                 connection.close()
                 connection = None
             process.sleep(rng.choice((0.001, rng.uniform(0.001, pause_s_max))))
+
+    def time_out_on_paused_nodes(self, process: SimProcess) -> None:
+        """Sends pipelines to paused nodes, and gives up. If the node is still paused then, the history leaves
+        them out: they must never take effect, because other nodes acknowledge newer writes meanwhile.
+        """
+        state = self._state
+        while not state.is_over:
+            process.sleep(_POLL_S)
+            # Like a busy Redis, the only primary of a cluster does run them, unless it has been replaced.
+            relays = (
+                each for each in state.running() if not (each.core.settings.unsharded and each.core.me.owned)
+            )
+            world = next((each.world for each in relays if each.world.is_paused), None)
+            if world is None:
+                continue
+            resumed: list[None] = []
+            world.run(partial(resumed.append, None))
+            sent: list[Operation] = []
+            connection = Client((world.host, _PORT), timeout_s=_IMPATIENT_S)
+            self._exchange(connection, [self._draw_command(list(state.slots)) for _ in range(6)], sent)
+            connection.close()
+            process.sleep(_POLL_S)
+            if resumed or not all(link.is_closing() for link in world.links if link.peer.owner is process):
+                self._operations += sent
+            else:
+                state.hits["timeout on a paused node"] += 1
 
     def _draw_command(self, slots: list[int]) -> _Command:
         rng = self._random
@@ -73,7 +102,7 @@ class PlainClient(HistoryClient):
         ]
         return _Command(parts, form, form.requests(self._command(parts), keys))
 
-    def _exchange(self, connection: Client, commands: list[_Command]) -> bool:
+    def _exchange(self, connection: Client, commands: list[_Command], history: list[Operation]) -> bool:
         """Sends one pipeline and records its results. Returns whether the connection is still open."""
         address, is_open = connection.address, True
         results: list[Any]
@@ -84,7 +113,7 @@ class PlainClient(HistoryClient):
         except UnreachableError as lost:
             results, is_open = [lost] * len(commands), False
         for (parts, _, _), result in zip(commands, results, strict=True):
-            error = self.record(parts, self._operations, address, result)
+            error = self.record(parts, history, address, result)
             self._finished(parts[0], error)
             is_outage = not isinstance(error, ServerError) or _OUTAGE_ERROR.match(error.reply)
             if error and (not is_outage or self._state.kinds <= _INVISIBLE):

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -31,7 +32,10 @@ DURATION_MS = 4000
 _SLOTS = (0, 5460, 5462, 10921, 10923, 16383)
 """The slots of the clients' keys. They lie at the ends of three shards' ranges, which move first."""
 _RESTARTED_NODES = 4
-_PLAIN_CLIENTS = 3
+_PLAIN_CLIENTS: tuple[Callable[[PlainClient, SimProcess], None], ...] = (
+    *[PlainClient.work] * 3,
+    PlainClient.time_out_on_paused_nodes,
+)
 
 
 @dataclass
@@ -130,9 +134,9 @@ class _Run(Run[ManagedState]):
 
     def _disturb(self) -> None:
         state = self._state
-        for _ in range(_PLAIN_CLIENTS * state.setup.one_address):
+        for work in _PLAIN_CLIENTS * state.setup.one_address:
             client = PlainClient(next(state.client_numbers), state)
-            self._plain_clients.append(SimProcess(state.cluster, CLIENT_HOST, client.work))
+            self._plain_clients.append(SimProcess(state.cluster, CLIENT_HOST, partial(work, client)))
         may_restart = "rolling-restart" in state.kinds and not state.setup.maxmemory
         if may_restart and (self._random.random() < 0.09 or len(state.kinds) == 1):
             with self._without_faults():

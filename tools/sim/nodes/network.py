@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from starling.cluster.node.world import REFUSED, Endpoint
+from starling.cluster.node.world import REFUSED, Endpoint, IdleTimes
 from starling.cluster.server.host import SocketState
 from starling.tools.sim.clock import Simulation
 
@@ -237,6 +237,7 @@ class SimLink:
         self._closed = False
         self._unsent = 0
         self._stall_us = stall_ms * 1000
+        self._output_ms = self._input_ms = self._packet_ms = network.simulation.now_ms
         self.owner.links.append(self)
 
     def start(self) -> None:
@@ -254,6 +255,7 @@ class SimLink:
             self._later("write failed", self._cannot_send)
         else:
             self._unsent += len(data)
+            self._output_ms = self._network.simulation.now_ms
             self._transmit(bytes(data))
 
     def end(self) -> None:
@@ -297,6 +299,10 @@ class SimLink:
 
     def is_closing(self) -> bool:
         return self._closing or self._got_fin or self._got_reset
+
+    def idle_times(self) -> IdleTimes:
+        now_ms = self._network.simulation.now_ms
+        return IdleTimes(now_ms - self._output_ms, now_ms - self._input_ms, now_ms - self._packet_ms)
 
     def owner_died(self) -> None:
         """Closes the stream after its process was killed, as the kernel would."""
@@ -366,6 +372,7 @@ class SimLink:
 
     def _arrive(self, data: bytes | None) -> None:
         """Does the kernel's part, which goes on while the process is paused or dead."""
+        self._packet_ms = self._network.simulation.now_ms
         if data is None:
             self._got_fin = True
         elif data == _RST:
@@ -374,6 +381,7 @@ class SimLink:
             self._send_reset()
         else:
             self._arriving.append(data)
+            self._input_ms = self._packet_ms
         self.owner.run(self._read)
 
     def _read(self) -> None:

@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.engine.command_table cimport CommandEntry
 from starling.cluster.node.clients.router cimport RequestRouter
+from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.standalone.routing.pipeline cimport Pipeline
 from starling.cluster.node.standalone.routing.request cimport Request, compound
 from starling.cluster.server.server cimport Server
@@ -20,6 +21,7 @@ cdef class RoutedClient(RequestRouter):
     cdef RoutedClients _shared
     cdef Server _server
     cdef Pipeline _pipeline
+    cdef StallCheck _stall_check
     cdef object _world, _link, _dispatcher
     cdef long long _backed_up_ms, _blocked_from_ms, _waiting_since_ms, _gave_up_ms, _reset_due_ms
     cdef bint _is_plain, _has_ended

@@ -10,8 +10,9 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry
-from starling.cluster.node.clients.registry import ENDED_GRACE_MS, GAVE_UP_MS
+from starling.cluster.node.clients.registry import ENDED_GRACE_MS
 from starling.cluster.node.clients.router import RequestRouter
+from starling.cluster.node.clients.stalls import GAVE_UP_MS, StallCheck
 from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.request import Request, compound
@@ -59,9 +60,11 @@ class RoutedClient(RequestRouter):
         self._has_ended = False
         self._gave_up_ms = self._reset_due_ms = 0
 
-    def open(self, session: Session, link: Link, on_change: Callable[[], None]) -> None:
-        self.session, self._link = session, link
-        self._pipeline = Pipeline(self._shared.tunnels, session, link, on_change)
+    def open(
+        self, session: Session, link: Link, stall_check: StallCheck, on_change: Callable[[], None]
+    ) -> None:
+        self.session, self._link, self._stall_check = session, link, stall_check
+        self._pipeline = Pipeline(self._shared.tunnels, session, link, stall_check, on_change)
         self._dispatcher = Dispatcher(self._shared.tunnels, self._shared.ordinary, session, self._pipeline)
         session.origin = session.origin._replace(router=self._dispatcher)
         self._shared.connected[self] = None
@@ -75,6 +78,8 @@ class RoutedClient(RequestRouter):
         self._pipeline.due_ms = 0
         self._backed_up_ms = (self._backed_up_ms or self._world.now_ms()) if is_backed_up else 0
         self._pipeline.begin()
+        if self._stall_check.has_timed_out():
+            self._pipeline.may_resend = False
         if self._reset_due_ms and self._world.now_ms() >= self._reset_due_ms:
             self._reset_due_ms = 0
             self.session.close_after_reply |= self._link.is_broken()

@@ -54,7 +54,7 @@ class Loopback:
         self._world = world
         self._is_scheduled = False
         self._requests, self._replies = _Pipe(self._schedule), _Pipe(self._schedule)
-        self.tunnel = Tunnel(self._world, self._requests)
+        self.tunnel = Tunnel(self._world, self._requests, is_loopback=True)
         self._owner_end = Tunnel(self._world, self._replies, accept)
         self._owner_end.entry_end = self.tunnel
 

@@ -10,7 +10,7 @@ cdef int _SEVERAL_SLOTS
 
 @cython.final
 cdef class Pipeline:
-    cdef object _tunnels, _session, _link, _owners
+    cdef object _tunnels, _session, _link, _stall_check, _owners
     cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
     cdef public dict streams

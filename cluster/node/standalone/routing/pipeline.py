@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.engine.routed import session_fields
+from starling.cluster.node.clients.stalls import StallCheck
 from starling.cluster.node.standalone.routing.node_stream import LOST, NodeStream, Replies
 from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
@@ -48,10 +49,17 @@ class Pipeline:
     called, input arrives or `due_ms` has come.
     """
 
-    def __init__(self, tunnels: Tunnels, session: Session, link: Link, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        tunnels: Tunnels,
+        session: Session,
+        link: Link,
+        stall_check: StallCheck,
+        on_change: Callable[[], None],
+    ) -> None:
         self._tunnels = tunnels
         self._session = session
-        self._link = link
+        self._link, self._stall_check = link, stall_check
         self._owners = tunnels.core.owners
         self._owner_ids: list[str] | None = None
         self._pending: list[Request] = []
@@ -161,7 +169,7 @@ class Pipeline:
             return None
         stream = self.streams[node_id] = NodeStream(node_id, self._tunnels.token, self.replies)
         stream.takes_split_reads = not self._tunnels.core.peers[node_id].lacks(Capability.SPLIT_READS)
-        stream.link = tunnel.open(self._link, stream, by_tls=by_tls)
+        stream.link = tunnel.open(self._link, stream, self._stall_check, by_tls=by_tls)
         return stream
 
     def probe(self, node_id: str) -> None:

@@ -6,6 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from starling.cluster.node.clients.stalls import Stalls
 from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES, Tunnel
 
@@ -17,7 +18,12 @@ class World:
     def now_ms(self):
         return 0
 
+    unix_ms = now_ms
+
     def call_at(self, _when_ms, callback):
+        self.timers.append(callback)
+
+    def call_soon(self, callback):
         self.timers.append(callback)
 
     def report_error(self, _where, error):
@@ -167,7 +173,7 @@ def test_a_malformed_frame_closes_the_tunnel(kind, length, payload):
 def test_only_an_aborted_client_is_closed_while_the_kernel_has_its_replies(ending, is_closed):
     pair, link = Pair(), Wire()
     link.is_flushed, link.close, link.resume_reading = lambda: False, Mock(), Mock()
-    client = StandaloneClient(Mock(world=World()), by_tls=False)
+    client = StandaloneClient(Mock(world=World(), stalls=Stalls(World())), by_tls=False)
     client.connected(link)
     client.offer(pair.relay)
     pair.settle()

@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.clients import stalls
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import select
 from starling.tools.sim.linearizability import INCREMENT, PipelinedOperation, is_linearizable
@@ -35,3 +36,22 @@ def test_a_node_that_drops_a_half_closed_client_is_found(monkeypatch):
     outcome = try_autopilot(2, select(("scale",)), duration_ms=500, one_address=True)
     assert "error for a plain client" in outcome.reason
     assert "the connection was closed" in outcome.reason
+
+
+@pytest.mark.parametrize("unsharded", [True, pytest.param(False, marks=pytest.mark.release)])
+@pytest.mark.slow
+def test_a_node_that_passes_on_old_writes_after_a_pause_is_found(monkeypatch, unsharded):
+    def run(seed):
+        return try_autopilot(
+            seed, select(("pause",)), duration_ms=3000, unsharded=unsharded, one_address=True
+        )
+
+    for seed in range(1, 20):
+        outcome = run(seed)
+        assert outcome.reason == ""
+        if outcome.hits.get("timeout on a paused node"):
+            with monkeypatch.context() as planted:
+                planted.setattr(stalls, "_CATCH_UP_MS", 0)
+                if "linearizability" in run(seed).reason:
+                    return
+    pytest.fail("no history found the fault")

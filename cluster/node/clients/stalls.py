@@ -1,0 +1,100 @@
+"""Finds the clients that have timed out while this node was stalled, as by SIGSTOP or a hanging fsync.
+
+The other nodes keep serving meanwhile, so such a client may have made newer writes through one of them. Its
+old requests wait in this node's sockets and buffers, where they look fresh. They must not be passed on.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.node.world import Link, World
+
+GAVE_UP_MS: Final = 20
+"""A client that ends its input after waiting this long for a reply has timed out, unlike `nc -N`. It may have
+retried since, so its requests are not carried over to another primary.
+"""
+TIMED_OUT: Final = b"MASTERDOWN This node was stalled when the connection began to close"
+_STALL_MS: Final = 200
+"""A longer gap between two cron ticks is a stall."""
+_LONG_STALL_MS: Final = 1000
+"""After such a stall, any client that has ended its input counts as timed out. A final QUIT or TLS alert, or
+a kernel that was suspended too, hides how long it has waited.
+"""
+_CATCH_UP_MS: Final = 1000
+"""How long the node may need to accept the connections and read the input of a stall."""
+_RETRANSMIT_MAX_MS: Final = 120_000
+_KERNEL_TICK_MS: Final = 10
+
+
+class Stalls:
+    """This node's recent stalls. `ended_ms` is the end of the last one."""
+
+    def __init__(self, world: World) -> None:
+        self._now_ms, self._unix_ms = world.now_ms, world.unix_ms
+        self._awake_ms, self._clock_offset_ms = world.now_ms(), world.unix_ms() - world.now_ms()
+        self.ended_ms = self._recent_until_ms = self._long_until_ms = 0
+
+    def tick(self) -> None:
+        now_ms = self._now_ms()
+        # The monotonic clock stands still while the machine is suspended, unlike the wall clock.
+        before_ms, self._clock_offset_ms = self._clock_offset_ms, self._unix_ms() - now_ms
+        self._awake_ms -= max(0, self._clock_offset_ms - before_ms)
+        self.is_recent()
+        self._awake_ms = self._now_ms()
+
+    def is_recent(self) -> bool:
+        """Returns whether input that was sent during a stall may still arrive."""
+        now_ms = self._now_ms()
+        length_ms = now_ms - self._awake_ms
+        if length_ms > _STALL_MS:
+            self.ended_ms = self._awake_ms = now_ms
+            # TCP doubles its pauses, so a suspended machine can get the input as long again after it.
+            until_ms = now_ms + _CATCH_UP_MS + min(length_ms, _RETRANSMIT_MAX_MS)
+            self._recent_until_ms = max(self._recent_until_ms, until_ms)
+            if length_ms >= _LONG_STALL_MS:
+                self._long_until_ms = self._recent_until_ms
+        return now_ms < self._recent_until_ms
+
+    def has_delayed(self, link: Link) -> bool:
+        """Returns whether a new connection may have waited in the accept queue during the stall."""
+        if not self.is_recent() or (now_ms := self._now_ms()) >= self.ended_ms + _CATCH_UP_MS:
+            return False
+        idle = link.idle_times()
+        return idle is None or now_ms - max(idle.input_ms, idle.output_ms) <= self.ended_ms + _KERNEL_TICK_MS
+
+    def was_long(self) -> bool:
+        return self._now_ms() < self._long_until_ms
+
+
+class StallCheck:
+    """Judges one client, once: when the end of its input first shows."""
+
+    def __init__(self, stalls: Stalls, link: Link) -> None:
+        self._stalls, self._link = stalls, link
+        self.is_unanswered = self._stalls.has_delayed(link)
+        """Whether the client has been sent nothing since the stall that ended at `_stall_ms`."""
+        self._stall_ms = self._stalls.ended_ms
+        self._has_ended = False
+        self.found_timeout = False
+        """The last result of has_timed_out()."""
+
+    def has_timed_out(self) -> bool:
+        """Asks the kernel, because the end of the input waits behind the requests."""
+        stalls = self._stalls
+        if not self._has_ended and stalls.is_recent():
+            if self._stall_ms != stalls.ended_ms:
+                self._stall_ms, self.is_unanswered = stalls.ended_ms, True
+            if self.is_unanswered and self._link.is_closing():
+                self._has_ended = True
+                self.found_timeout = stalls.was_long() or self._link.is_broken() or self._has_waited()
+        return self.found_timeout
+
+    def input_ended(self) -> None:
+        self.has_timed_out()
+        self._has_ended = True
+
+    def _has_waited(self) -> bool:
+        """Without output after the last request, the client's last packet is the end of its input."""
+        idle = self._link.idle_times()
+        return idle is not None and idle.output_ms >= idle.input_ms >= idle.packet_ms + GAVE_UP_MS
