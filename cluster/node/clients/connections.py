@@ -46,6 +46,8 @@ HELD_BYTES_PAUSE: Final = 8 << 20
 """No request runs while this many bytes of replies wait for replica acks."""
 UNPARSED_BYTES_PAUSE: Final = 1 << 18
 """How much input is read behind requests that wait."""
+_PAUSED_SHARE: Final = 8
+"""Paused clients fill only this fraction of the buffer limits, so that a pause disconnects no bulk load."""
 BACKED_UP_BYTES: Final = 1 << 16
 """With more unsent output, a routed client's replies stay on their nodes."""
 SLICE_NS: Final = 2_000_000
@@ -525,12 +527,15 @@ class ClientConnection(WaitingConnection):
             self._clients.memory.update_usage(self)
 
     def _has_read_enough(self) -> bool:
-        """A client in BLPOP or WAIT is read on, because its disconnect arrives only after all its input."""
+        """A blocked or paused client is read on, because its disconnect arrives only after all its input."""
         if self._is_limited or self._requests.unparsed_bytes <= UNPARSED_BYTES_PAUSE:
             return self._is_limited
         if self._router is not None:
             return not self._router.needs_input()
-        wait = self.session.waiting
+        wait, memory = self.session.waiting, self._clients.memory
+        if wait is not None and wait.reason is WaitReason.PAUSE:
+            is_long = self._requests.unparsed_bytes > self._clients.limits.query_buffer_bytes // _PAUSED_SHARE
+            return is_long or memory.total_bytes > memory.limit_bytes // _PAUSED_SHARE
         return wait is None or wait.reason not in (WaitReason.KEYS, WaitReason.REPLICAS)
 
     def _update_login(self) -> None:

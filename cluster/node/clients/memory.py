@@ -52,7 +52,7 @@ class ClientMemory:
         self._counted: dict[Connection, int] = {}
         self._with_replies: set[Connection] = set()
         """The clients whose counted usage includes replies that have probably been sent since."""
-        self._total_bytes = 0
+        self.total_bytes = 0
         self.limit_bytes = 0
 
     def update_limit(self, connections: Iterable[Connection]) -> None:
@@ -67,7 +67,7 @@ class ClientMemory:
         self.limit_bytes = max(wanted_bytes, LIMIT_BYTES_MIN) if is_limited else 0
         self._counted.clear()
         self._with_replies.clear()
-        self._total_bytes = 0
+        self.total_bytes = 0
         if self.limit_bytes:
             for connection in connections:
                 self.track(connection)
@@ -84,11 +84,11 @@ class ClientMemory:
         if connection not in self._counted:
             return False
         self._count(connection)
-        if self._total_bytes > self.limit_bytes:
+        if self.total_bytes > self.limit_bytes:
             outdated, self._with_replies = self._with_replies, set()
             for each in outdated:
                 self._count(each)
-            if self._total_bytes > self.limit_bytes:
+            if self.total_bytes > self.limit_bytes:
                 self._evict()
         return connection in self._counted
 
@@ -98,12 +98,12 @@ class ClientMemory:
             if size := connection.account.waiting_reply_bytes():
                 self._with_replies.add(connection)
             size += connection.session.memory_bytes()
-        self._total_bytes += size - self._counted[connection]
+        self.total_bytes += size - self._counted[connection]
         self._counted[connection] = size
 
     def forget(self, connection: Connection) -> None:
         """Stops tracking a disconnected client."""
-        self._total_bytes -= self._counted.pop(connection, 0)
+        self.total_bytes -= self._counted.pop(connection, 0)
         self._with_replies.discard(connection)
 
     def _evict(self) -> None:
@@ -113,7 +113,7 @@ class ClientMemory:
             if connection.session.kind in EVICTABLE_KINDS and not connection.session.no_evict
         ]
         for connection in sorted(evictable, key=self._counted.__getitem__, reverse=True):
-            if self._total_bytes <= self.limit_bytes:
+            if self.total_bytes <= self.limit_bytes:
                 break
             session = connection.session
             description = describe(session.context, session).decode(errors="replace").rstrip()

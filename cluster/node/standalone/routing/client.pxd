@@ -28,6 +28,7 @@ cdef class RoutedClient(RequestRouter):
 
     cdef begin(self, bint is_backed_up)
     cdef bint take_reply(self, bytearray out) except -1
+    cdef bint _may_hide_end(self) except -1
     cdef bint accepts(self) except -1
     @cython.locals(entry=CommandEntry, user=User, slot=cython.int, request=Request)
     cdef bint route(self, list argv) except -1

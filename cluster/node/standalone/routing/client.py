@@ -87,12 +87,19 @@ class RoutedClient(RequestRouter):
     def take_reply(self, out: bytearray) -> bool:
         if self._backed_up_ms or not self._pipeline.take_reply(out):
             return False
+        if self._waiting_since_ms and not self._has_ended and self._may_hide_end():
+            self._gave_up_ms = self._waiting_since_ms
         self._waiting_since_ms = 0
         if self._gave_up_ms and self._world.now_ms() >= self._gave_up_ms + ENDED_GRACE_MS:
             self._gave_up_ms, self._reset_due_ms = 0, self._world.now_ms() + _RESET_MS
         if self._blocked_from_ms:
             self._blocked_from_ms, self.session.waiting = 0, None
         return True
+
+    def _may_hide_end(self) -> bool:
+        """Whether the client has waited long, while a pipeline that is not being read would hide its end."""
+        is_late = self._world.now_ms() >= self._waiting_since_ms + ENDED_GRACE_MS
+        return is_late and not self._link.socket_state().is_reading
 
     def accepts(self) -> bool:
         return not (self._backed_up_ms or self._reset_due_ms) and self._pipeline.accepts()

@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.standalone.routing.pipeline import REQUESTS_MAX
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.standalone.ports import KINDS, Port
@@ -151,3 +152,16 @@ def test_after_a_long_stall_only_a_client_that_still_reads_runs_the_rest_of_its_
     port.owner.world.resume()
     port.cluster.until(lambda: not port.entry.node.clients.ended, 1000)
     assert other.call("GET", healthy) == value
+
+
+def test_a_pause_cancels_a_long_pipeline_whose_client_has_closed(port):
+    client = port.connect()
+    assert port.admin.call("CLIENT", "PAUSE", 60_000, "WRITE") == b"OK"
+    for _ in range(30):
+        client.send_all(*[("INCR", port.key)] * 1000)
+    client.close()
+    port.cluster.run(1500)
+    assert port.admin.call("CLIENT", "UNPAUSE") == b"OK"
+    port.cluster.run(2000)
+    # To one address, a paused shard is a slow one, which runs the requests that it was sent.
+    assert int(port.admin.call("GET", port.key) or 0) == REQUESTS_MAX * isinstance(port.cluster, Routed)
