@@ -236,6 +236,7 @@ class ClientConnection(WaitingConnection):
             self.close_unanswered()
         else:
             self.close()
+        self._clients.engine.close(self.session)  # The killer's next request must not find it.
 
     def evict(self) -> None:
         """Disconnects the client in favor of another. One that has sent nothing gets the maxclients error."""
