@@ -12,12 +12,16 @@ from starling.cluster.core.state.outbox import Outbox
 from starling.protocol.data_state import DataEvent, DataState, DataStatus
 from starling.protocol.position import Position
 
+LAG_MAX_MS = 2500
+"""Half of the time that a replica has to catch up in a hand-over."""
+
 
 class Replication:
     """Invariant: only data of this node's present shard counts as complete, restored or saved.
 
     As of the server's last ReplicationStatus, of which there have been `status_number`:
     - `data_age_ms`: how long ago this replica last had all of its primary's writes, beyond the ping period.
+    - `is_lagging`: it takes longer than LAG_MAX_MS to reach the offsets that its primary reports on the bus.
     - `link_up`, `syncing`: this replica receives its primary's stream, or a full sync.
     - `primary_is_comparing`: its primary `is_comparing_data`, and knows our replication position.
     """
@@ -29,7 +33,7 @@ class Replication:
         self.offset = self.data_age_ms = self.status_number = 0
         self.link_up = True
         self.syncing = self.sync_failed = self.primary_is_comparing = self.awaits_acks = False
-        self.is_migrating_keys = False
+        self.is_migrating_keys = self.is_lagging = False
         self.data = data
         self.linked_to = ""
         """The primary from which this replica has its complete data, or "" after a change of primary."""
@@ -41,7 +45,7 @@ class Replication:
         self.has_missed_writes = False
         """This replica could not sync while its primary wrote (failover/missed_writes.py)."""
         self._loaded_ms: int | None = None
-        self._status_ms = self._fresh_ms = env.now_ms
+        self._status_ms = self._fresh_ms = self._owed_ms = env.now_ms
         self._owed_offset = 0
         """An offset that our primary has reported on the bus. Our data ages until we have reached it."""
         self.last_in_sync: tuple[str, ...] = ()
@@ -103,10 +107,15 @@ class Replication:
         bus.
         """
         now_ms = self._env.now_ms
+        if primary is None or status.offset >= primary.replication_offset:
+            self.is_lagging = False
+        elif self._owed_offset:
+            is_overdue = now_ms - self._owed_ms > LAG_MAX_MS
+            self.is_lagging = is_overdue or (self.is_lagging and status.offset < self._owed_offset)
         if primary is None or status.offset >= min(self._owed_offset, primary.replication_offset):
             has_answered = primary is not None and primary.pong_received_ms >= self._status_ms
             self._owed_offset = primary.replication_offset if primary and has_answered else 0
-            self._fresh_ms = status.fresh_ms or now_ms
+            self._fresh_ms, self._owed_ms = status.fresh_ms or now_ms, now_ms
         self._status_ms, self.data_age_ms = now_ms, now_ms - self._fresh_ms - status.ping_period_ms
         if self.restored_ms is not None and primary is not None:
             # Loaded data is known to age only while the primary runs.

@@ -42,10 +42,20 @@ def why_not_ready(server: Server) -> str:
         # It cannot take over until then. One that needs an upgrade instead must not stall the rollout.
         return "it could not apply a command from its primary, and needs a full sync"
     if replication.primary is not None and not replication.is_stale:
-        # A rolling restart must not go on while this replica cannot acknowledge writes.
-        awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof()
-        return "it is writing its first AOF" if awaits_aof else ""
+        return "" if core is None else _why_no_successor(server, core)
     return "" if _primary_is_gone(server) else "it is not in sync with its primary"
+
+
+def _why_no_successor(server: Server, core: Core) -> str:
+    """A rolling restart must not go on while a linked replica cannot acknowledge writes, or could not catch
+    up during its primary's shutdown.
+    """
+    replication = server.replication
+    if server.options.cluster_write_acks and replication.awaits_aof():
+        return "it is writing its first AOF"
+    if core.replication.is_lagging and not (replication.divergence.error or _primary_is_gone(server)):
+        return "it lags behind its primary"
+    return ""
 
 
 def _has_substitute(server: Server, core: Core) -> bool:

@@ -26,7 +26,7 @@ def succession_fields(core: Core, replication: Replication, now_ms: int) -> dict
 def _successor_status(core: Core) -> str:
     if obstacle := core.succession_obstacle:
         return obstacle.value
-    is_current = core.replication.data.state is DataState.CURRENT
+    is_current = core.replication.data.state is DataState.CURRENT and not core.replication.is_lagging
     return "ok" if is_current and core.replication.data_age_ms <= _LAG_MAX_MS else "behind"
 
 
@@ -34,7 +34,10 @@ def _in_sync_ids(core: Core, replication: Replication, now_ms: int) -> set[str]:
     ids = {
         replica.node_id
         for replica in replication.replicas
-        if replica.is_online and now_ms - replica.ack_ms <= _LAG_MAX_MS and replica.node_id in core.peers
+        if replica.is_online
+        and not replica.is_leaving
+        and now_ms - replica.ack_ms <= _LAG_MAX_MS
+        and replica.node_id in core.peers
     }
     if core.settings.write_acks or core.has_in_sync_record:
         # Until a proposal is agreed, a voter may go by either set.
