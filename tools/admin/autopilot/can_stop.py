@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
-from starling.tools.admin.client import Access, Client
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.admin.client import Access, Client, info
+from starling.tools.admin.common.waiting import WaitTimeoutError, clock_s, sleep_unless
 from starling.tools.admin.health.findings import Finding, Severity, worst
+from starling.tools.admin.health.fitness import Fitness
 from starling.tools.admin.health.output import tagged_lines
-from starling.tools.admin.health.reading import read_report
+from starling.tools.admin.health.reading import ask_members, read_report
 from starling.tools.admin.health.reports import ClusterReport
-from starling.tools.admin.health.stopping import allows_stop, missing_facts, stop_findings
+from starling.tools.admin.health.stopping import allows_stop, lag_finding, missing_facts, stop_findings
 from starling.tools.output import print_error
+
+_CATCH_UP_S = 1.0
+"""The time in which a successor must reach its primary's offset. No shutdown that waits at all waits less."""
+_POLL_S = 0.05
 
 
 @dataclass(frozen=True)
@@ -48,8 +53,37 @@ class Answer:
         }
 
 
-def answer_from(report: ClusterReport, name: str) -> Answer:
+def read_answer(client: Client, access: Access, name: str) -> Answer:
     """Raises AdminError unless `name` identifies a member."""
+    report = read_report(client, access)
+    return _confirmed(client, access, report, answer_from(report, name))
+
+
+def _confirmed(client: Client, access: Access, report: ClusterReport, answer: Answer) -> Answer:
+    """Turns a yes for a primary into a no, unless a successor soon reaches the offset in the report. The size
+    of a gap does not tell how long it takes to close, and under steady writes there always is one.
+    """
+    fitness = Fitness(report)
+    if not answer.is_yes or not (primary := fitness.by_id[answer.node_id]).slots:
+        return answer
+    goal = report.of(primary).number("master_repl_offset")
+    successors = fitness.likely_successors(primary)
+    offsets = {each.id: report.of(each).number("slave_repl_offset") for each in successors}
+    end_s = clock_s() + _CATCH_UP_S
+    while max(offsets.values()) < goal:
+        if clock_s() >= end_s:
+            gaps_bytes = {each: goal - offsets[each.id] for each in successors}
+            return replace(answer, findings=[lag_finding(primary, gaps_bytes)])
+        sleep_unless(lambda: False, _POLL_S)
+        offsets |= ask_members(client, access, report.status, successors, _read_offset)[0]
+    return answer
+
+
+def _read_offset(client: Client, _member: MemberStatus) -> int:
+    return int(info(client, "replication").get("slave_repl_offset", 0))
+
+
+def answer_from(report: ClusterReport, name: str) -> Answer:
     if found := missing_facts(report):
         return Answer(name, "", found)
     member = _member_called(report.status, name)
@@ -72,7 +106,7 @@ def await_answer(control: Control, access: Access, name: str) -> Answer:
         nonlocal latest
         latest = None
         report = read_report(client, access)
-        latest = answer_from(report, name)
+        latest = _confirmed(client, access, report, answer_from(report, name))
         return report.status, "" if latest.is_yes or latest.needs_operator else latest.findings[0].text
 
     try:

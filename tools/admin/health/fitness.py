@@ -13,7 +13,7 @@ from starling.tools.admin.health.reports import ClusterReport, NodeReport
 NO_FAILOVER = "has cluster-replica-no-failover or replica-priority 0"
 _LAG_MAX_S = 2
 _LAG_MAX_BYTES = 32 << 20
-"""A replica must catch up within the shutdown. The offsets are read one by one, so some gap is normal."""
+"""The offsets are read one by one, so some gap is normal. A successor must also close it in time."""
 
 
 class Fitness:
@@ -77,6 +77,22 @@ class Fitness:
         if self.is_unsharded and replica.id not in self.voter_ids:
             return "does not vote yet"
         return "" if self._is_surely_electable(replica) else "may be outside the in-sync set"
+
+    def likely_successors(self, primary: MemberStatus) -> list[MemberStatus]:
+        """Returns the replicas that a hand-over would ask first, however far behind they are."""
+        priorities = {
+            each: self._report.of(each).number("slave_priority")
+            for each in self._report.replicas(primary)
+            if not self.why_not_successor(each) or self._only_lags(each)
+        }
+        return [each for each, priority in priorities.items() if priority == min(priorities.values())]
+
+    def _only_lags(self, replica: MemberStatus) -> bool:
+        """With write acks, such a replica leaves the in-sync set, and is then not asked."""
+        node = self._report.of(replica)
+        is_asked = replica.link == "up" and not (node.write_acks or self.why_not_well(replica))
+        is_electable = node.fields.get("cluster_successor_status") in ("ok", "behind")
+        return is_asked and is_electable and self.why_not_successor(replica) != NO_FAILOVER
 
     def _is_surely_electable(self, replica: MemberStatus) -> bool:
         """Release 1.1 tells only the coordinator who is in its in-sync set. Without one, we know that the set

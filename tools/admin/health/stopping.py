@@ -6,7 +6,7 @@ what a permitted stop costs, such as a pause that ends by itself.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import key_count
@@ -83,6 +83,12 @@ NO_SUCCESSOR = Kind(
     "No replica of the node is ready to take over",
     "Start or repair a replica, and wait until it is in sync",
 )
+SUCCESSOR_LAGS = Kind(
+    "stop-successor-lags",
+    Severity.ERROR,
+    "The replica that would take over is too far behind to be sure of catching up during the shutdown",
+    "Wait until it has caught up. If it never does, write less or speed up its replication link",
+)
 SMALL_SUCCESSOR = Kind(
     "stop-successor-too-small",
     Severity.ERROR,
@@ -143,6 +149,12 @@ def stop_findings(report: ClusterReport, node_id: str) -> list[Finding]:
 
 def allows_stop(findings: Iterable[Finding]) -> bool:
     return worst(findings) < Severity.ERROR
+
+
+def lag_finding(primary: MemberStatus, gaps_bytes: Mapping[MemberStatus, int]) -> Finding:
+    listed = _listed([f"{each.name} is {gap:,} bytes behind" for each, gap in gaps_bytes.items()])
+    text = f"The successor of {primary.name} lacks writes, which the stop could lose: {listed}"
+    return SUCCESSOR_LAGS.found([primary, *gaps_bytes], text)
 
 
 def missing_facts(report: ClusterReport) -> list[Finding]:

@@ -6,10 +6,9 @@ import re
 from collections.abc import Callable
 from contextlib import closing
 
-from starling.tools.admin.autopilot.can_stop import answer_from
+from starling.tools.admin.autopilot.can_stop import read_answer
 from starling.tools.admin.autopilot.overview import read_overview
 from starling.tools.admin.client import NO_AUTH, AdminError, Client
-from starling.tools.admin.health.reading import read_report
 from starling.tools.sim.history.machines import ADMIN_HOST, Machine
 from starling.tools.sim.history.state import NotRecovered, RunState
 from starling.tools.sim.nodes.cluster import PORT
@@ -32,7 +31,7 @@ def needs_operator(client: Client) -> Objections:
 
 
 def against_stop(node: str, client: Client) -> Objections:
-    answer = answer_from(read_report(client, NO_AUTH), node)
+    answer = read_answer(client, NO_AUTH, node)
     return {} if answer.is_yes else {each.kind.code: each.text for each in answer.findings}
 
 
