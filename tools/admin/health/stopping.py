@@ -17,6 +17,7 @@ from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, voter_ids
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
 from starling.tools.admin.health.slots import SLOTS_UNASSIGNED
 from starling.tools.admin.health.writes import is_out_of_memory, required_replicas
+from starling.tools.admin.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.admin.settings.differing import differing
 from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.admin.settings.values import printable
@@ -131,6 +132,12 @@ NO_RESTART = Kind(
     "The node's config, ACL or password file is invalid or cannot be read, so it may not start again",
     "Repair the file first, unless the node stops for good",
 )
+DISK_FAILING = Kind(
+    "stop-disk-failing",
+    Severity.WARNING,
+    "The node's disk is full or failing, so it may refuse to exit, or be unable to start or sync afterwards",
+    "Free some space or repair the disk first, unless the node stops for good",
+)
 SPARE_PAUSE = Kind(
     "stop-waits-for-spare",
     Severity.WARNING,
@@ -209,6 +216,9 @@ class _Stop:
                 yield from self._other_users()
             yield from self._replicas_left()
         yield from self._majority()
+        if fault := _disk_fault(self._node):
+            text = f"{self._member.name} may be unable to save, start or sync"
+            yield DISK_FAILING.found([self._member], f"{text}. Its disk seems full or failing: {fault}")
         if (settings := self._node.settings) and settings.files and (error := settings.files.error):
             text = f"{self._member.name} may not start again, since it cannot load its files"
             yield NO_RESTART.found([self._member], f"{text}: {printable(error)}")
@@ -490,6 +500,22 @@ def _activity(node: NodeReport) -> str:
     return "is writing its AOF, and may refuse to exit" * node.number(
         "cluster_writing_initial_aof", is_rewriting
     )
+
+
+def _disk_fault(node: NodeReport) -> str:
+    """A failed save counts even where it stops no writes, because a full sync needs the same disk."""
+    fields = node.fields
+    if (
+        fields.get(SICKNESS)
+        and ENDED_BY not in fields
+        and fields.get("cluster_node_health") != "script-stuck"
+    ):
+        return fields[SICKNESS]
+    if fields.get("rdb_last_bgsave_status") == "err":
+        return "its last snapshot has failed"
+    if node.number("aof_enabled") and fields.get("aof_last_bgrewrite_status") == "err":
+        return "its last AOF rewrite has failed"
+    return ""
 
 
 def _config_set(member: MemberStatus, pairs: str) -> str:

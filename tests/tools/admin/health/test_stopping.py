@@ -252,7 +252,8 @@ def test_a_sick_replica_is_no_successor(operate):
     fail_saves(shard, shard.replica)
     shard.run(1000)
     operator.not_now(shard.primary, "stop-no-successor", "is sick")
-    assert operator.ask(shard.replica) == {}
+    assert [*operator.ask(shard.replica)] == ["stop-disk-failing"]
+    assert operator.answer["can_stop"]
     repair(shard.replica)
     shard.replica.call("BGSAVE")
     operator.stop_for_good(shard.primary)
@@ -464,6 +465,20 @@ def test_a_yes_warns_of_files_with_which_the_node_would_not_start(operate):
     assert operator.ask(other) == {}
     cluster.edit("replica-priority ", None, CONF, [broken])
     assert operator.ask(broken) == {}
+
+
+def test_a_yes_warns_of_a_failed_save_that_stops_no_writes(operate):
+    shard, operator = operate(Shard(stop_writes_on_bgsave_error="no", **HANDS_OVER))
+    config_set(shard.hosts, "save", "3600 1")
+    for host in (shard.replica, shard.primary):
+        host.disk.errors.fail("ENOSPC", ["child"])
+        host.call("BGSAVE")
+        shard.run(500)
+        assert "disk seems full" in operator.ask(host)["stop-disk-failing"]["text"]
+        assert operator.answer["can_stop"]
+        repair(host)
+        host.call("SAVE")
+        assert operator.ask(host) == {}
 
 
 def test_a_changing_key_count_does_not_repeat_the_progress_line(starling, operate):
