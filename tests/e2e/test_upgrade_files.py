@@ -154,6 +154,7 @@ def all_databases(port):
         (releases.LATEST, "yes", "complete"),
         (releases.FIRST_UNSHARDED, "yes", "complete"),
         (releases.FIRST_SHARING, "no", "complete"),
+        (releases.FIRST_CHECKSUMMED, "yes", "complete"),
     ],
     ids=lambda value: value[:8],
 )

@@ -25,10 +25,12 @@ FIRST_UNSHARDED = "ffe939d45c1fb43b37f206c9f84b9fee8adbcdbf"
 """The commit of the first release with unsharded clusters, their voter lists and `starling import`."""
 FIRST_SHARING = "d83a5a9774978c04419cebf05528d9f9ca9c43ba"
 """The commit of release 1.0, the first with shared users, settings and functions."""
-LATEST = "6220733e6dfbce929441fb589fc9a4ebc992c4d6"
+FIRST_CHECKSUMMED = "6220733e6dfbce929441fb589fc9a4ebc992c4d6"
 """The commit of release 1.1, the first with AOF checksums, nodes.conf.recent and the history of edits."""
+LATEST = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
+"""The commit of release 1.2, the first with `status --can-stop` and the production config files."""
 # The latest release comes first, because CI runs the first case of a costly test.
-SHARING = (LATEST, FIRST_SHARING)
+SHARING = (LATEST, FIRST_CHECKSUMMED, FIRST_SHARING)
 UNSHARDED = (*SHARING, FIRST_UNSHARDED)
 SELF_MANAGING = (*UNSHARDED, FIRST_SELF_MANAGING)
 
