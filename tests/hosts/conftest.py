@@ -1,4 +1,4 @@
-"""The fixture for tests that need network namespaces. It skips them where namespaces are unavailable."""
+"""Fixtures for tests that need network namespaces, which are skipped where those are unavailable."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 from tests.conftest import NO_HOSTS, REQUIRED
 from tests.hosts.network import Network, why_not
+from tests.hosts.site import Site
 
 
 @pytest.fixture
@@ -22,3 +23,11 @@ def network(tmp_path: Path) -> Iterator[Network]:
     made = Network(tmp_path)
     yield made
     made.close()
+
+
+@pytest.fixture
+def blank_site(network: Network, request: pytest.FixtureRequest) -> Iterator[Site]:
+    """A site to deploy, named by its config file and number of hosts, as in "durable-3"."""
+    config, count = request.param.split("-")
+    with Site(network, config, int(count)) as made:
+        yield made

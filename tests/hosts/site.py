@@ -3,6 +3,7 @@
 The scripts in programs/ stand in for ssh, scp, systemctl and pip. `pytest -s` shows each step and its output.
 """
 
+import ctypes
 import itertools
 import os
 import re
@@ -19,14 +20,15 @@ from tests.support.process import ROOT, output_of
 from tests.support.waiting import repeating, until
 
 PROGRAMS = Path(__file__).parent / "programs"
-ADDRESSES = {name: f"10.0.0.{number}" for number, name in enumerate([*"abcdefghix", "admin", "old"], 1)}
+ADDRESSES = {name: f"10.0.0.{number}" for number, name in enumerate([*"abcdefghijklx", "admin", "old"], 1)}
 ETC = {
     "hosts": "127.0.0.1 localhost\n" + "".join(f"{ip} {name}\n" for name, ip in ADDRESSES.items()),
     "nsswitch.conf": "hosts: files\n",
     "passwd": "starling:x:0:0::/:\n",
     "group": "starling:x:0:\n",
 }
-_VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-ix]:7000|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
+_DISK_BYTES = 16 << 20
+_VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-lx]:7000|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
 """Node ids, addresses, counts, sizes and times differ between runs."""
 
 
@@ -40,6 +42,7 @@ class Site(ExitStack):
     def __init__(self, network, config, count):
         super().__init__()
         self.config, self.names = config, [*ADDRESSES][:count]
+        self.is_sharded = count > 3
         self.acknowledged = []
         self._network, self._hosts, self._numbers = network, {}, itertools.count()
 
@@ -51,7 +54,7 @@ class Site(ExitStack):
             (host.folder / "etc" / file).write_text(text)
         (host.folder / "release").write_text(shlex.join(release))
         self.disk(name).mkdir(parents=True)
-        output_of("mount", "-t", "tmpfs", "-o", "size=16m", "disk", self.disk(name))
+        output_of("mount", "-t", "tmpfs", "-o", f"size={_DISK_BYTES}", "disk", self.disk(name))
         self.callback(output_of, "umount", "--lazy", self.disk(name))
         self.callback(self.kill, name)
         return host
@@ -62,11 +65,20 @@ class Site(ExitStack):
         (admin.folder / "variables").touch()
         for name in self.names:
             self.add_host(name, release)
-        numbers = () if len(self.names) > 3 else (2, 4, 5, 6, 7)
+        numbers = () if self.is_sharded else (2, 4, 5, 6, 7)
         self.follow("production.md", "Start the cluster", *numbers)
 
     def disk(self, name):
         return self._hosts[name].folder / "lib/starling/7000"
+
+    def fill_disks(self, *names):
+        for name in names:
+            with suppress(OSError):
+                (self.disk(name) / "filler").write_bytes(bytes(_DISK_BYTES))
+
+    def free_disks(self, *names):
+        for name in names:
+            (self.disk(name) / "filler").unlink()
 
     def log(self, name):
         return self._hosts[name].log
@@ -115,7 +127,7 @@ class Site(ExitStack):
                 commands = f"TERM=dumb script -qec {shlex.quote(commands)} /dev/null <<< {shlex.quote(typed)}"
             if commands:
                 output = self.shell(re.sub(r"--timeout \d+", "--timeout 120", commands))
-            print(f"$ {commands}{output}")
+                print(f"$ {commands}{output}")
             for part in re.split(r"\n|\.\.\.", "".join(manual.code_blocks(step, "text"))):
                 assert _comparable(part) in _comparable(output), f"{page}: {part}"
 
@@ -126,18 +138,39 @@ class Site(ExitStack):
         command = "redis-cli", "-h", ADDRESSES[name], "-p", str(port), "-a", password, *args
         return output_of("ip", "netns", "exec", admin.space, *command, code=None).splitlines()
 
+    def info(self, name):
+        return dict(line.split(":", 1) for line in self.call(name, "INFO", port=7000) if ":" in line)
+
+    def primary_of(self, name):
+        address = self.info(name).get("master_host", ADDRESSES[name])
+        return next(each for each in self.names if ADDRESSES[each] == address)
+
+    def member_ids(self):
+        return {line.split()[0] for line in self.call("a", "CLUSTER", "NODES", port=7000) if line}
+
+    def wait_for_finding(self, code):
+        until(code, lambda: code in self.shell("starling status a:7000"), pause_s=1)
+
+    def enter_network(self):
+        """Moves the calling thread to the operator's machine, from where its sockets reach the hosts."""
+        with Path("/run/netns", self._hosts["admin"].space).open() as space:
+            assert ctypes.CDLL(None).setns(space.fileno(), 0) == 0
+
     def write(self):
         """Writes ten new keys through the next host, and returns whether they were acknowledged."""
         number = next(self._numbers)
         keys = [f"key:{number}:{each}" for each in range(10)]
-        reply = self.call(self.names[number % len(self.names)], "MSET", *sorted(2 * keys))
+        names = [*self.names]  # Another thread may add or remove a host.
+        reply = self.call(names[number % len(names)], "MSET", *sorted(2 * keys))
         if reply == ["OK"]:
             self.acknowledged += keys
         return reply == ["OK"]
 
     def missing(self):
         """Returns the acknowledged keys that the cluster lacks."""
-        return {*self.acknowledged} - {*self.call("a", "MGET", *self.acknowledged)}
+        keys = [*self.acknowledged]
+        batches = (keys[first : first + 5000] for first in range(0, len(keys), 5000))
+        return {*keys}.difference(*(self.call("a", "MGET", *batch) for batch in batches))
 
     @contextmanager
     def losing_nothing(self):

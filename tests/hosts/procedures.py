@@ -1,0 +1,219 @@
+"""The manual's procedures on a deployed site, each with the fault that calls for it and a check of its end.
+
+Each leaves a healthy cluster of the same shape, so they can follow each other.
+"""
+
+import json
+import shlex
+from contextlib import contextmanager
+
+from starling.cluster.spec.version import STARLING_VERSION
+from starling.protocol.keyslot import key_slot
+from starling.tools.up.processes import NODE_COMMAND
+from tests.hosts.site import ADDRESSES
+from tests.support import manual
+from tests.support.waiting import until
+
+BACK_UP = "procedures/restore.md", "Back up and restore"
+LOST_SHARD = "procedures/lost-shard.md"
+REPLACE = "procedures/replace.md"
+STOP_AND_START = "procedures/restart.md", "Stop and start the whole cluster"
+WAIT = "starling status a:7000 --wait --timeout 120"
+
+
+@contextmanager
+def _restarting_all(site):
+    before = {site.info(name)["run_id"] for name in site.names}
+    members = site.member_ids()
+    yield
+    assert before.isdisjoint(site.info(name)["run_id"] for name in site.names)
+    assert site.member_ids() == members
+
+
+@contextmanager
+def _replacing(site, count):
+    before = site.member_ids()
+    yield
+    after = site.member_ids()
+    assert len(after - before) == len(before - after) == count
+
+
+def restart_all_nodes(site):
+    with _restarting_all(site):
+        for name in site.names:
+            site.follow("procedures/restart.md", "Restart all nodes", host=name)
+
+
+def upgrade_all_nodes(site):
+    procedure = "procedures/restart.md", "Upgrade all nodes"
+    site.shell(f"echo {shlex.quote(shlex.join(NODE_COMMAND))} > starling_kv-new.whl")
+    with _restarting_all(site):
+        site.follow(*procedure, 1)
+        for name in sorted(site.names, key=lambda name: site.primary_of(name) == name):
+            site.follow(*procedure, 2, 3, 4, host=name)
+        site.follow(*procedure, 5)
+    assert {site.info(name)["starling_version"] for name in site.names} == {STARLING_VERSION}
+
+
+def stop_and_start(site):
+    with _restarting_all(site):
+        site.follow(*STOP_AND_START)
+
+
+def replace_a_disk(site):
+    with _replacing(site, 1):
+        site.follow(REPLACE, "Replace a disk")
+
+
+def replace_every_disk(site):
+    (script,) = manual.code_blocks(manual.section(REPLACE, "Replace every disk"), "sh")
+    with _replacing(site, len(site.names)):
+        site.shell(script.replace("a:7000 b:7000 c:7000", " ".join(f"{name}:7000" for name in site.names)))
+
+
+def replace_a_machine(site):
+    site.add_host("x")
+    site.names[site.names.index("c")] = "x"
+    with _replacing(site, 1):
+        site.follow(REPLACE, "Replace a machine")
+    assert "db0" in site.info("x")
+
+
+def add_spares(site, count):
+    names = [name for name in "defghijkl" if name not in site.names][:count]
+    for name in names:
+        site.add_host(name)
+    site.shell(f"hosts='{' '.join(names)}'")
+    site.follow("production.md", "Start the cluster", 5)
+    site.names += names
+    until("the spares to join", lambda: len(site.member_ids()) == len(site.names), pause_s=0.5)
+    return names
+
+
+def grow_and_shrink(site):
+    """Adds a shard or two replicas, as docs/operations.md describes, and removes the new hosts again."""
+    flag, grown, shrunk = ("--shards", 4, 3) if site.is_sharded else ("--replicas", 4, 2)
+    with _replacing(site, 0):
+        added = add_spares(site, len(site.names) // 3 if site.is_sharded else 2)
+        site.shell(f"starling scale a:7000 {flag} {grown} --wait")
+        assert all("db0" in site.info(name) for name in added)
+        site.shell(f"starling scale a:7000 {flag} {shrunk} --wait")
+        for name in added:
+            site.shell(f"starling drain a:7000 {name}:7000; ssh {name} systemctl disable --now starling@7000")
+            site.names.remove(name)
+        site.shell(WAIT)
+
+
+def rotate_the_password(site):
+    old = site.shell("cat password").strip()
+    site.shell("""openssl rand -hex 32 > new.txt; starling rotate-password a:7000 --new-password-file new.txt
+    cp new.txt password; REDISCLI_AUTH=$(cat password)""")
+    for name in site.names:
+        site.shell(f"scp password {name}:/etc/starling/")
+    site.shell("starling rotate-password a:7000 --new-password-file new.txt --retire")
+    for name in site.names:
+        assert site.call(name, "PING") == ["PONG"]
+        assert "WRONGPASS" in site.call(name, "AUTH", old)[0]
+
+
+def back_up(site):
+    site.shell("rm -rf backups")
+    site.follow(*BACK_UP, 1)
+
+
+def rehearse_a_restore(site):
+    """Returns the number of restored keys."""
+    back_up(site)
+    site.follow(*BACK_UP, 2, 3, 4)
+    count = int(site.shell("redis-cli -p 8000 DBSIZE"))
+    site.follow(*BACK_UP, 5)
+    return count
+
+
+def restore_the_whole_cluster(site):
+    back_up(site)
+    site.destroy(*site.names)
+    site.follow(LOST_SHARD, "Restore the whole cluster")
+
+
+def promote_a_replica(site):
+    if site.primary_of("a") == "a":
+        site.shell(f"starling failover b:7000; {WAIT}")
+    site.shell("starling check a:7000 --data")  # The promotion would lose what the replica has not received.
+    lost = site.names[1:]
+    site.destroy(*lost)
+    site.wait_for_finding("no-majority")
+    site.follow(LOST_SHARD, "Promote a replica", lost=" ".join(lost))
+
+
+def restore_one_shard(site):
+    back_up(site)
+    primaries = {name: site.primary_of(name) for name in site.names}
+    primary = next(each for each in primaries.values() if each != primaries["a"])
+    lost = [name for name in site.names if primaries[name] == primary]
+    (node_id,) = site.call(primary, "CLUSTER", "MYID", port=7000)
+    shards = json.loads(site.shell("cat backups/monday/manifest.json"))["shards"]
+    (shard,) = (each for each in shards if each["node_id"] == node_id)
+    slots = {slot for first, last in shard["slots"] for slot in range(first, last + 1)}
+    assert site.write()
+    not_backed_up = {key for key in site.acknowledged[-10:] if key_slot(key.encode()) in slots}
+    site.destroy(*lost)
+    site.wait_for_finding("no-successor")
+    site.follow(LOST_SHARD, "Restore one shard", lost=" ".join(lost), file=shard["file"])
+    assert site.missing() == not_backed_up
+    site.acknowledged = [key for key in site.acknowledged if key not in not_backed_up]
+
+
+def free_the_space(site):
+    """Needs a writer, to make the nodes of durable.conf notice their full disks."""
+    procedure = "procedures/full-disk.md", "Free the space"
+
+    def errors():
+        return sum(site.log(name).count("No space left") for name in site.names)
+
+    before = errors()
+    site.fill_disks(*site.names)
+    if site.config == "cache":
+        site.shell("starling call a:7000 BGSAVE")
+        site.wait_for_finding("persistence-failing")
+    until("a disk error", lambda: errors() > before)
+    if site.config == "cache":
+        assert site.write()
+    else:
+        until("a refused write", lambda: not site.write())
+    site.follow(*procedure, 1, 2)
+    site.free_disks(*site.names)
+    site.follow(*procedure, 3, 4)
+
+
+def accept_writes_on_full_disks(site):
+    procedure = "procedures/full-disk.md", "Accept writes while all disks are full"
+    site.shell("starling config set a:7000 appendfsync everysec")
+    site.fill_disks(*site.names)
+    until("MISCONF", lambda: "MISCONF" in str(site.call("a", "SET", "large", "x" * 5000)))
+    site.follow(*procedure, 1)
+    until("a write", site.write)
+    site.free_disks(*site.names)
+    site.follow(*procedure, 3, 4)
+    assert {site.info(name)["aof_enabled"] for name in site.names} == {"1"}
+    site.shell("starling config unset a:7000 appendfsync")
+
+
+def move_a_redis_cluster_in(site):
+    """Needs a cluster that has just been deployed."""
+    ports, procedure = (6379, 6380, 6381), ("migration.md", "Move in")
+    folder, old = site.add_host("old").folder, "REDISCLI_AUTH=secret redis-cli -h old"
+    for port in ports:
+        settings = f"port {port}\ncluster-enabled yes\ncluster-config-file {port}.nodes\nrequirepass secret\n"
+        (folder / f"{port}.conf").write_text(settings)
+        site.shell(f"ssh old redis-server {port}.conf --daemonize yes")
+    until("Redis", lambda: all("PONG" in site.shell(f"{old} -p {port} PING || true") for port in ports))
+    members = " ".join(f"{ADDRESSES['old']}:{port}" for port in ports)
+    site.shell(f"OLD_PASSWORD=secret; {old} --cluster create {members} --cluster-yes")
+    until("writes", lambda: all(site.shell(f"{old} -c SET {key} {key}") == "OK\n" for key in "abc"))
+    site.follow(*procedure, 1, 2)
+    site.follow(*procedure, 4, 5, typed="y\ny")
+    assert site.call("b", "MGET", *"abc") == [*"abc"]
+    assert site.write()
+    assert "NOREPLICAS" in site.shell(f"{old} -c SET a 1")
+    site.kill("old")
