@@ -8,7 +8,7 @@ connection does a full sync. Otherwise the next connection resumes after the las
 
 If the primary or CLIENT KILL closes a link that was in sync, the replica reconnects at once, before the
 backlog moves on. After any other failure it waits a second, to avoid a tight retry loop. The wait doubles
-each time that the primary's snapshot cannot be loaded.
+with each full sync that fails (sync_retry.py).
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from starling.cluster.node.replication.client_pause import PAUSE_POLL_MS, holds_
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.rdb_channel import RdbChannel, StreamBuffer
 from starling.cluster.node.replication.sync_receiver import SyncReceiver
+from starling.cluster.node.replication.sync_retry import SyncRetry, retry_delay_ms
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
 from starling.cluster.node.world import Endpoint, Link
 from starling.cluster.replication.replica import (
@@ -95,11 +96,13 @@ class PrimaryConnection:
         self._receiver: SyncReceiver | None = None
         self.disk_failed = disk_failed
         """Whether a snapshot could not be stored since the last successful full sync from this primary."""
+        self._earlier_failures = host.replication.link.failed_syncs
         self._has_whole_snapshot = False
         self._after_load: list[Callable[[], None]] = []
         self._ended: str | None = None
         self._newline_ms = self._reported_request = 0
         self._retry_ms = RETRY_MS
+        self._sync_retry: SyncRetry | None = None
         self._left_ms: int | None = None
         """When this node announced its shutdown on this connection."""
         self.is_stopped = False
@@ -168,6 +171,8 @@ class PrimaryConnection:
     def stop(self) -> None:
         """Closes the connection without reconnecting, because the node has a new primary or was promoted."""
         self.is_stopped = True
+        if self._sync_retry is not None:
+            self._sync_retry.cancel()
         self._abandon()
         self._close_session()
         if self._link is not None:
@@ -305,8 +310,16 @@ class PrimaryConnection:
         finally:
             # Schedule the reconnect even after an exception, because nothing else would.
             if not self.is_stopped:
-                wait_ms = 0 if at_once else self._retry_ms
-                world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
+                self._schedule_retry(at_once=at_once)
+
+    def _schedule_retry(self, *, at_once: bool) -> None:
+        host, failures = self._host, self._replication.link.failed_syncs
+        retry = partial(self._retry, is_resumed=at_once)
+        if failures > self._earlier_failures:
+            delay_ms = max(self._retry_ms, retry_delay_ms(failures))
+            self._sync_retry = SyncRetry(host, delay_ms, retry, disk_failed=self.disk_failed)
+        else:
+            host.world.call_at(host.world.now_ms() + (0 if at_once else RETRY_MS), retry)
 
     def _retry(self, *, is_resumed: bool) -> None:
         if self.is_stopped:
