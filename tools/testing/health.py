@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -9,9 +10,11 @@ from typing import NamedTuple
 from starling.tools.admin.client import Client, ServerError, UnreachableError
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.slots import SLOT_COUNT, ranges, show_ranges
-from starling.tools.admin.common.waiting import loaded_cluster_text
+from starling.tools.admin.health import settling
+from starling.tools.admin.health.findings import Finding
+from starling.tools.admin.health.reports import NodeReport
 from starling.tools.admin.nodes.replicas import missing
-from starling.tools.admin.nodes.topology import Member, parse_nodes
+from starling.tools.admin.nodes.topology import Member
 
 _RANGES_MAX = 3
 
@@ -25,28 +28,14 @@ class NodeView(NamedTuple):
     me: Member
     problem: str = ""
 
-    def role(self, node_id: str) -> str:
-        """Returns a node's role as this node sees it, such as "a primary with 5461 slots" or "a replica of
-        7000".
-        """
-        member = self.members[node_id]
-        if member.primary_id is None:
-            return f"a primary with {len(member.slots)} slots"
-        primary = self.members.get(member.primary_id)
-        return f"a replica of {_port(primary) if primary else 'an unknown node'}"
-
 
 def fetch_view(client: Client) -> NodeView:
     """Returns a node's CLUSTER NODES table and whether it is healthy. Raises ServerError or
     UnreachableError.
     """
-    nodes = loaded_cluster_text(client, "NODES")
-    cluster, replication = client.call_all([("CLUSTER", "INFO"), ("INFO", "replication")])
-    members = {member.id: member for member in parse_nodes(nodes, client.address)}
-    found = NodeView(members, next(iter(members.values())))
-    if b"master_link_status:down" in replication:
-        return found._replace(problem=f"{found.role(found.me.id)}, but not in sync with it")
-    return found if b"cluster_state:ok" in cluster else found._replace(problem="cluster_state:fail")
+    node = settling.read_briefly(client)
+    problems = map(_problem, settling.find(settling.report_of([node])))
+    return NodeView({member.id: member for member in node.view}, node.view[0], next(problems, ""))
 
 
 def closed_slots(me: Member) -> set[int]:
@@ -103,36 +92,21 @@ def health_problems(views: Sequence[NodeView]) -> str:
 
     Dead nodes may be absent from `views`, provided that they own no slots.
     """
+    report = settling.report_of(NodeReport(view=[each.me, *each.members.values()]) for each in views)
+    problems = [(each.me.id, each.problem) for each in views if each.problem]
+    problems += [(each.nodes[0], _problem(each)) for each in settling.find(report)]
     found: dict[str, list[str]] = {}
-    for view in views:
-        for problem_text in _problems(view, views):
-            found.setdefault(problem_text, []).append(str(_port(view.me)))
-    lines = [f"{', '.join(ports)}: {problem_text}" for problem_text, ports in found.items()]
-    served = {slot for view in views for slot in view.me.slots}
-    if len(served) < SLOT_COUNT:
-        missing = set(range(SLOT_COUNT)) - served
+    for node_id, text in problems:
+        found.setdefault(text, []).append(str(report.nodes[node_id].view[0].address[1]))
+    lines = [f"{', '.join(ports)}: {text}" for text, ports in found.items()]
+    if missing := set(range(SLOT_COUNT)).difference(*(each.me.slots for each in views)):
         some = [slot for first, last in ranges(missing)[:_RANGES_MAX] for slot in range(first, last + 1)]
         more = " and others" if len(some) < len(missing) else ""
         lines.append(f"{len(missing)} slots are not served: {show_ranges(some)}{more}")
     return "; ".join(lines)
 
 
-def _problems(view: NodeView, others: Sequence[NodeView]) -> list[str]:
-    """Lists what is wrong in one node's view of the cluster: its own unhealthy state, and each other node
-    that it does not know, considers failed, or sees with the wrong role or slots.
-    """
-    found = [view.problem] if view.problem else []
-    for other in others:
-        port, seen = _port(other.me), view.members.get(other.me.id)
-        if seen is None or seen.flags & {"handshake", "noaddr"}:
-            found.append(f"{port} is not known")
-        elif seen.flags & {"fail", "fail?"}:
-            found.append(f"{port} does not answer")
-        elif (seen.primary_id, seen.slots) != (other.me.primary_id, other.me.slots):
-            here, there = view.role(other.me.id), other.role(other.me.id)
-            found.append(f"{port} is {here}, but reports {there if here != there else 'different slots'}")
-    return found
-
-
-def _port(member: Member) -> int:
-    return member.address[1]
+def _problem(finding: Finding) -> str:
+    """Returns the text without the node that reports it, and with ports instead of addresses."""
+    text = re.sub(r"\S+:(\d+)\b", r"\1", finding.text.partition(": ")[2])
+    return re.sub(r"reports that the \w+ (\d+) .*", r"\1 does not answer", text)

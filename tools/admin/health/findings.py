@@ -88,3 +88,7 @@ class Finding:
 
 def worst(findings: Iterable[Finding]) -> Severity:
     return max((each.severity for each in findings), default=Severity.INFO)
+
+
+def of_kinds(findings: Iterable[Finding], *kinds: Kind) -> list[Finding]:
+    return [each for each in findings if each.kind in kinds]

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from starling.tools.admin.checks.check import AGREEMENT, COVERAGE, describe_open
 from starling.tools.admin.client import show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.health import autopilot, nodes, slots
 from starling.tools.admin.health.findings import Finding, Severity
 from starling.tools.admin.health.reports import ClusterReport
+from starling.tools.admin.health.slots import AGREEMENT, COVERAGE, describe_open
 
 _HEADINGS = {Severity.CRITICAL: "Problem", Severity.ERROR: "Error", Severity.WARNING: "Warning"}
 _TAGS = {Severity.CRITICAL: "ERR", Severity.ERROR: "ERR", Severity.WARNING: "WARNING"}
@@ -43,7 +43,7 @@ def _details(finding: Finding) -> Iterator[tuple[str, str]]:
 
 def check_lines(report: ClusterReport, findings: Sequence[Finding]) -> Iterator[str]:
     """Yields the members, the summary lines that scripts for redis-cli look for, and the findings."""
-    members, status = slots.views_of(report).members, report.status
+    members, status = slots.Views(report).members, report.status
     spares = {each.id for each in report.members if status.is_managed and each.role == "spare"}
     for member in sorted(members, key=lambda one: (one.id in spares, not one.is_primary, one.address)):
         name = f"{member.id} {show(member.address)}"

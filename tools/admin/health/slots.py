@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 
-from starling.tools.admin.checks.check import DISAGREEMENT, Views, check, describe_uncovered
-from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.units import show_bytes
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.reports import ClusterReport
-from starling.tools.admin.migration.migrations import distinct
-from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS
+from starling.tools.admin.migration.migrations import Outcome, SlotMigration, distinct
+from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, Cluster, Member
+
+AGREEMENT = "[OK] All nodes agree about slots configuration."
+COVERAGE = f"[OK] All {SLOT_COUNT} slots covered."
+DISAGREEMENT = "Nodes don't agree about configuration!"
 
 SLOTS_UNASSIGNED = Kind(
     "slots-unassigned",
@@ -47,40 +51,91 @@ MIGRATION_RUNNING = Kind(
 )
 
 
-def views_of(report: ClusterReport) -> Views:
-    absent = {
-        each.id: each for each in report.view if each.flags & UNUSABLE_FLAGS or each.id in report.silent
-    }
-    views = {key: list(node.view) for key, node in report.nodes.items() if node.view and key not in absent}
-    members = [views.get(each.id, [each])[0] for each in report.view if each.id not in absent]
-    return Views(members, views, absent, {})
+class Views:
+    """The slot maps of the usable nodes. `members` has each such node's own line."""
+
+    def __init__(self, report: ClusterReport) -> None:
+        self.absent = absent = {
+            each.id: each for each in report.view if each.flags & UNUSABLE_FLAGS or each.id in report.silent
+        }
+        self._views = {
+            key: node.view for key, node in report.nodes.items() if node.view and key not in absent
+        }
+        self.members = [self._views.get(each.id, [each])[0] for each in report.view if each.id not in absent]
+        self.migrations = distinct(each for node in report.nodes.values() for each in node.migrations)
+        # While slots change hands between reachable nodes, the views need not agree on their owner.
+        running = (each for each in self.migrations if {each.source_id, each.target_id} <= self._views.keys())
+        self._moving = {slot for each in running for slot in each.slots}
+
+    def agree(self) -> bool:
+        slot_maps = map(self._slot_map, self._views.values())
+        first = next(slot_maps, None)
+        return first is not None and all(each == first for each in slot_maps)
+
+    def _slot_map(self, view: Iterable[Member]) -> dict[str, set[int]]:
+        owned = {each.id: each.slots - self._moving if self._moving else each.slots for each in view}
+        return {node_id: slots for node_id, slots in owned.items() if slots}
+
+    def uncovered(self) -> set[int]:
+        owned = (each.slots for each in self.members if "slave" not in each.flags)
+        return set(range(SLOT_COUNT)).difference(self._moving, *owned)
+
+    def opened(self) -> Iterator[tuple[Member, str, Collection[int]]]:
+        for member in self.members:
+            for state, slots in (("migrating", member.migrating), ("importing", member.importing)):
+                if slots:
+                    yield member, state, slots
 
 
 def find(report: ClusterReport) -> Iterator[Finding]:
     if not report.view:
         return
-    views, fix = views_of(report), f"starling fix {report.entry}"
-    migrations = distinct(each for node in report.nodes.values() for each in node.migrations)
-    health = check(views, migrations)
-    if not health.agreed:
+    views, fix = Views(report), f"starling fix {report.entry}"
+    if not views.agree():
         yield VIEWS_DIFFER.found((), DISAGREEMENT)
-    for member in views.members:
-        for state, slots in (("migrating", member.migrating), ("importing", member.importing)):
-            if slots:
-                listed = f"slots {show_ranges(slots)}" if len(slots) > 1 else f"slot {min(slots)}"
-                yield OPEN_SLOTS.found(
-                    [member], f"Node {member.title} has {listed} in {state} state", command=fix
-                )
-    for migration, line in zip(migrations, health.migrations, strict=True):
-        label, text = line.rstrip(".").split(" ", 1)
-        ends = (each for each in report.members if each.id in (migration.source_id, migration.target_id))
-        yield (MIGRATION_RUNNING if label == "[INFO]" else MIGRATION_STUCK).found(ends, text)
-    owners = [each for each in views.absent.values() if each.slots & health.uncovered]
-    unassigned = health.uncovered.difference(*(each.slots for each in owners))
+    for member, state, slots in views.opened():
+        yield OPEN_SLOTS.found([member], describe_state(member, state, slots), command=fix)
+    yield from (migration_finding(views, each) for each in views.migrations)
+    uncovered = views.uncovered()
+    owners = [each for each in views.absent.values() if each.slots & uncovered]
+    unassigned = uncovered.difference(*(each.slots for each in owners))
     if report.status.state == "founding":
         unassigned = set()
     if unassigned:
         command = fix if report.owners else "starling create HOST:PORT ..."
         yield SLOTS_UNASSIGNED.found((), describe_uncovered(unassigned), Remedy("Assign the slots", command))
-    if unserved := health.uncovered - unassigned:
+    if unserved := uncovered - unassigned:
         yield SLOTS_UNSERVED.found(owners, describe_uncovered(unserved))
+
+
+def migration_finding(cluster: Cluster | Views, migration: SlotMigration) -> Finding:
+    ids = migration.source_id, migration.target_id
+    members = sorted((*cluster.members, *cluster.absent.values()), key=lambda each: each.listed)
+    ends = {each.id: each for each in members if each.id in ids}
+    source, target = (ends[each].title if each in ends else each for each in ids)
+    text = f"Slots {show_ranges(migration.slots)} are migrating atomically from {source} to {target}"
+    if migration.outcome is Outcome.RETRYING:
+        text += f", which keeps failing: {migration.error}. `starling fix` cancels it"
+    elif gone := [ends[each].title for each in ids if each in cluster.absent]:
+        text += (
+            f" ({migration.state}), but {gone[0]} does not answer. If its whole shard is lost, "
+            "`starling fix --with-unreachable-primaries` gives the slots to the other side"
+        )
+    else:
+        sent = f", {show_bytes(migration.sent_bytes)} of {show_bytes(migration.total_bytes)}"
+        text += f" ({migration.state}{sent if migration.total_bytes else ''})"
+        return MIGRATION_RUNNING.found(ends.values(), text)
+    return MIGRATION_STUCK.found(ends.values(), text)
+
+
+def describe_state(member: Member, state: str, slots: Collection[int]) -> str:
+    listed = f"slots {show_ranges(slots)}" if len(slots) > 1 else f"slot {min(slots)}"
+    return f"Node {member.title} has {listed} in {state} state"
+
+
+def describe_open(slots: Iterable[int]) -> str:
+    return f"[WARNING] The following slots are open: {','.join(map(str, sorted(slots)))}."
+
+
+def describe_uncovered(slots: set[int]) -> str:
+    return f"Not all {SLOT_COUNT} slots are covered by nodes: {show_ranges(slots)}"

@@ -13,11 +13,14 @@ from starling.tools.admin.autopilot.manual_changes import require_no_founders
 from starling.tools.admin.checks.advice import slow_failover
 from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, show
 from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.health.bus import BUS_UNREACHABLE
+from starling.tools.admin.health.links import REPLICA_SYNCING
+from starling.tools.admin.health.nodes import NOT_READY
+from starling.tools.admin.health.settling import unsettled
+from starling.tools.admin.health.slots import VIEWS_DIFFER
+from starling.tools.admin.health.writes import WRITES_AWAIT_SYNC
 from starling.tools.admin.members.form import (
     all_met,
-    awaits_replicas,
-    cluster_info,
-    link_is_up,
     meet_unknown,
     resolve,
     view,
@@ -161,22 +164,8 @@ class _Nodes:
             # A replica may have taken over already, if its primary was killed meanwhile.
             if me.is_primary and not me.slots:
                 self.clients[address].call("CLUSTER", "REPLICATE", self._ids[primary])
-        for address, client in self.clients.items():
-            members = view(client)
-            if (seen := sum(member.primary_id is not None for member in members)) < len(replicas):
-                return f"{show(address)} sees {seen} of {len(replicas)} replicas"
-            if members[0].primary_id and not link_is_up(client):
-                return f"{show(address)} has not finished syncing with its primary"
-        return ""
+        return unsettled(self.clients.values(), BUS_UNREACHABLE, VIEWS_DIFFER, REPLICA_SYNCING)
 
     def why_not_ok(self, members: Sequence[Address]) -> str:
         """Checks that these nodes report cluster_state:ok, and that write acks no longer hold up writes."""
-        for address in members:
-            if cluster_info(self.clients[address]).get("cluster_state") != "ok":
-                return f"{show(address)} does not"
-        own = {address: view(self.clients[address])[0] for address in members}
-        for address, me in own.items():
-            replicas = sum(other.primary_id == me.id for other in own.values())
-            if me.slots and awaits_replicas(self.clients[address], replicas):
-                return f"{show(address)} has too few in-sync replicas to accept writes"
-        return ""
+        return unsettled((self.clients[each] for each in members), NOT_READY, WRITES_AWAIT_SYNC)

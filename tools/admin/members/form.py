@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 
 from starling.tools.admin.client import (
     Address,
@@ -13,17 +14,23 @@ from starling.tools.admin.client import (
     Client,
     ServerError,
     UnreachableError,
-    info,
     numeric,
-    parse_fields,
     show,
 )
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node
 from starling.tools.admin.common.waiting import WaitTimeoutError, loaded_cluster_text, wait_until, when_loaded
+from starling.tools.admin.health.bus import BUS_UNREACHABLE
+from starling.tools.admin.health.links import REPLICA_SYNCING
+from starling.tools.admin.health.nodes import NOT_READY
+from starling.tools.admin.health.settling import unsettled
+from starling.tools.admin.health.writes import WRITES_AWAIT_SYNC
 from starling.tools.admin.members.saving import save_views
 from starling.tools.admin.migration.plan import Assignment
-from starling.tools.admin.nodes.link_errors import explain_link
 from starling.tools.admin.nodes.topology import Member, known_ids, parse_nodes
+from starling.tools.admin.nodes.topology import cluster_info as cluster_info
+
+_HEALTHY = "all nodes to report cluster_state:ok"
+_AWAITED = BUS_UNREACHABLE, NOT_READY, REPLICA_SYNCING, WRITES_AWAIT_SYNC
 
 
 def require_empty(client: Client, report: Callable[[str], None] | None = None) -> None:
@@ -40,11 +47,6 @@ def require_empty(client: Client, report: Callable[[str], None] | None = None) -
     # Use INFO, because a node with cluster-write-acks and no replica refuses DBSIZE.
     if "keys=" in client.text("INFO", "keyspace"):
         raise AdminError(f"{address} is not empty: it has keys")
-
-
-def cluster_info(client: Client) -> dict[str, str]:
-    """Returns the fields of a node's CLUSTER INFO reply."""
-    return parse_fields(loaded_cluster_text(client, "INFO").splitlines())
 
 
 def view(client: Client) -> list[Member]:
@@ -75,7 +77,6 @@ def form(
     for epoch, one in enumerate(assignments, 1):
         _prepare(clients[one.address], one, epoch)
     ids = {address: clients[address].text("CLUSTER", "MYID") for address in clients}
-    own = set(ids.values())
     by_id = {ids[one.address]: clients[one.address] for one in assignments}
     try:
         meet_all(by_id, meet_timeout_s or timeout_s, report)
@@ -85,7 +86,6 @@ def form(
             # can be set only once.
             _call_at_once([(client, ("CLUSTER", "RESET", "HARD")) for client in clients.values()])
         raise
-    primary_of = {ids[one.address]: ids[one.primary] for one in assignments if one.primary is not None}
     _call_at_once(
         [
             (clients[one.address], ("CLUSTER", "REPLICATE", ids[one.primary]))
@@ -93,12 +93,7 @@ def form(
             if one.primary
         ]
     )
-    wait_until(
-        "all nodes to report cluster_state:ok",
-        lambda: _all_healthy(clients, own, primary_of),
-        timeout_s,
-        report,
-    )
+    wait_until(_HEALTHY, partial(unsettled, clients.values(), *_AWAITED), timeout_s, report)
     save_views(clients.values())
 
 
@@ -196,36 +191,6 @@ def all_met(clients: Sequence[Client], ids: set[str]) -> str:
     return ""
 
 
-def _all_healthy(clients: dict[Address, Client], ids: set[str], primary_of: dict[str, str]) -> str:
-    for client in clients.values():
-        address = show(client.address)
-        members = view(client)
-        seen = {one.id: one.primary_id for one in members if one.primary_id and one.id in ids}
-        if seen != primary_of:
-            return f"{address} sees {len(seen)} of {len(primary_of)} replicas"
-        failing = [one for one in members if one.id in ids and one.flags & {"fail", "fail?", "noaddr"}]
-        if failing:
-            return f"{address} reports that {failing[0].condition}"
-        if cluster_info(client).get("cluster_state") != "ok":
-            return f"{address} does not report cluster_state:ok"
-        if members[0].primary_id and not link_is_up(client):
-            cause = explain_link(info(client, "replication"))
-            reason = f": {cause.text}" if cause else "; see its log"
-            return f"{address} has not finished syncing with its primary{reason}"
-        if members[0].slots and awaits_replicas(client, [*primary_of.values()].count(members[0].id)):
-            return f"{address} has too few in-sync replicas to accept writes"
-    return ""
-
-
-def awaits_replicas(client: Client, replicas: int) -> bool:
-    """Whether a primary still refuses writes, although it has enough replicas for `cluster-write-acks`.
-
-    A replica counts as in sync only once the other primaries have agreed, a moment after its link is up.
-    """
-    fields = info(client, "replication") if replicas else {}
-    return fields.get("write_acks_status") == "noreplicas" and int(fields["write_acks"]) <= replicas
-
-
 def link_is_up(client: Client) -> bool:
     """Whether a replica's link to its primary is up, which means that its initial sync has finished."""
     return "master_link_status:up" in client.text("INFO", "replication")
@@ -238,13 +203,9 @@ def wait_until_healthy(
 
     Members that are not in `clients` were added to the cluster later, and their state is ignored.
     """
-    ids: set[str] = set()
 
     def missing() -> str:
-        if not ids:
-            ids.update([client.text("CLUSTER", "MYID") for client in clients.values()])
-        first = view(next(iter(clients.values())))
-        seen = {one.id: one.primary_id for one in first if one.primary_id and one.id in ids}
-        return all_met([*clients.values()], ids) or _all_healthy(clients, ids, seen)
+        ids = {client.text("CLUSTER", "MYID") for client in clients.values()}
+        return all_met([*clients.values()], ids) or unsettled(clients.values(), *_AWAITED)
 
-    wait_until("all nodes to report cluster_state:ok", missing, timeout_s, report)
+    wait_until(_HEALTHY, missing, timeout_s, report)

@@ -10,13 +10,15 @@ from typing import NamedTuple
 
 import typer
 
-from starling.tools.admin.checks.check import check, describe_migration
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError, config, show
 from starling.tools.admin.common.interrupts import stop_requests
 from starling.tools.admin.common.progress import progress
 from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.units import show_bytes
 from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.health.output import tagged_lines
+from starling.tools.admin.health.slots import migration_finding
 from starling.tools.admin.migration.migrations import cluster_migrations, common_dialect
 from starling.tools.admin.migration.move import Method, MoveStoppedError, Pace, estimate_volumes, move_slots
 from starling.tools.admin.migration.plan import Move, balance, balance_by_cost
@@ -106,7 +108,7 @@ def _show_shares(cluster: Cluster, by: Measure, costs: Mapping[int, float], move
 def _require_no_migration(cluster: Cluster, slots: set[int]) -> None:
     if running := [each for each in cluster_migrations(cluster) if each.slots & slots]:
         for each in running:
-            say(describe_migration(cluster, each))
+            say(tagged_lines(migration_finding(cluster, each))[0])
         raise AdminError("slots are already migrating; try again when they have moved. Nothing was changed")
 
 

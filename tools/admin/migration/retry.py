@@ -11,8 +11,7 @@ from typing import TypeVar
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
-from starling.tools.admin.members.form import cluster_info
-from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.admin.nodes.topology import Cluster, Member, cluster_info
 
 _T = TypeVar("_T")
 

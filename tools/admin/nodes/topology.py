@@ -17,6 +17,7 @@ from starling.tools.admin.client import (
     UnreachableError,
     numeric,
     parse_address,
+    parse_fields,
     show,
 )
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
@@ -112,6 +113,11 @@ def read_view(
             raise AdminError(not_a_cluster_node(client)) from error
     flags = frozenset(("myself", "master", "standalone"))
     return [Member(show(address), address, 0, flags, None, 0, set(range(SLOT_COUNT)), listed=address)]
+
+
+def cluster_info(client: Client) -> dict[str, str]:
+    """Returns the fields of a node's CLUSTER INFO reply."""
+    return parse_fields(loaded_cluster_text(client, "INFO").splitlines())
 
 
 def _parse_cached(columns: list[str], queried: Address, cache: LineCache | None) -> Member:
