@@ -38,10 +38,19 @@ class _Subcommands(TyperGroup):
         """Keeps passwords out of typer's usage errors, which quote a misplaced argument."""
         try:
             return super().invoke(ctx)
+        except KeyboardInterrupt as error:  # Typer turns it into an exit code.
+            _print_notes(error)
+            raise
         except Exception as error:  # The class of those errors is private to typer.
             if hasattr(error, "message"):
                 error.message = redacted(str(error.message))
             raise
+
+
+def _print_notes(error: BaseException) -> None:
+    for note in getattr(error, "__notes__", ()):
+        if note not in str(error):
+            print_error(redacted(note))
 
 
 def _print_version(is_wanted: bool) -> None:
@@ -126,5 +135,6 @@ def run(args: list[str]) -> int:
         return 130
     except (AdminError, OSError) as error:
         print_error(redacted(with_directive(f"starling: {error}")))
+        _print_notes(error)
         return 1
     return 0

@@ -6,6 +6,7 @@ This module only parses arguments and prints results; the other modules of the p
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from contextlib import closing, suppress
 from functools import partial
 from typing import Annotated
@@ -28,6 +29,7 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
+from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.progress import progress
 from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.units import counted, parse_bytes
@@ -260,11 +262,7 @@ def create(
     require_no_founders(clients.values())
     for client in clients.values():
         require_empty(client, print_error)
-    for one in assignments:
-        role = f"replica of {show(one.primary)}" if one.primary else f"primary of slots {one.slots}"
-        say(f"{show(one.address)} {role}")
-        if one.primary and one.primary[0] == one.address[0]:
-            say(f"[WARNING] {show(one.address)} is on the same host as its primary")
+    _show_roles(assignments)
     for line in differences(clients.values()):
         say(line)
     confirm("Form this cluster?", yes)
@@ -273,12 +271,21 @@ def create(
         for client in clients.values():
             membership.set_secret(client, cluster_secret, say)
         say("All nodes have a new cluster-secret")
-    form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
+    with if_unfinished(f"To finish: `starling create --ensure --replicas {replicas} {' '.join(nodes)}`"):
+        form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
     for line in slow_failover(clients[assignments[0].address]) if replicas else ():
         say(line)
     for client in clients.values():
         client.close()
     say(f"[OK] {len(assignments)} nodes, cluster_state:ok")
+
+
+def _show_roles(assignments: Sequence[plan.Assignment]) -> None:
+    for one in assignments:
+        role = f"replica of {show(one.primary)}" if one.primary else f"primary of slots {one.slots}"
+        say(f"{show(one.address)} {role}")
+        if one.primary and one.primary[0] == one.address[0]:
+            say(f"[WARNING] {show(one.address)} is on the same host as its primary")
 
 
 def _slot_count(text: str) -> int:

@@ -70,6 +70,8 @@ class Control:
         diagnose: Callable[[Address], str] = lambda _address: "",
     ) -> None:
         self.status = AutopilotStatus()
+        self.before: AutopilotStatus | None = None
+        """The status before the first change."""
         self._entry, self._access, self._timeout_s, self._report = entry, access, timeout_s, report
         self._expects_node, self._diagnose = expects_node, diagnose
         self._answered_at = entry
@@ -177,6 +179,7 @@ class Control:
             if not status.revision and status.reason:
                 # The coordinator would leave the change unanswered, and TRYAGAIN would hide the cause.
                 raise UnstableClusterError(f"the cluster has no shape yet: {status.reason}")
+            self.before = self.before or status
             requests = [("CLUSTER", *args), ("CLUSTER", "AUTOPILOT", "STATUS")]
             replies = self.client.pipeline(requests, timeout_s=_CHANGE_TIMEOUT_S)
             for reply in replies:

@@ -17,8 +17,11 @@ from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.can_stop import answer_from, await_answer
 from starling.tools.admin.autopilot.control import NODE_TIMEOUT_S, Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
-from starling.tools.admin.autopilot.status import AutopilotStatus
+from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import Access, Address, AdminError, Client, parse_address, show
+from starling.tools.admin.common.interrupts import if_unfinished
+from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.admin.health.autopilot import undo_drain, withdrawals
 from starling.tools.admin.health.reading import read_report
 from starling.tools.admin.health.waiting import Faults
 from starling.tools.admin.subcommands import EntryNode
@@ -28,6 +31,7 @@ app = typer.Typer()
 
 NEEDS_OPERATOR = 3
 """The exit code of `status --check` and `--can-stop`. An unreachable node gives 1, and a usage error 2."""
+_LAST_READ_S = 1.0
 
 Timeout = Annotated[
     float | None,
@@ -60,9 +64,21 @@ def _session(
     with closing(control):
         try:
             yield control
-        except KeyboardInterrupt:
-            print_error("starling: interrupted. The cluster carries on with any change that it has accepted")
-            raise typer.Exit(130) from None
+        except (KeyboardInterrupt, WaitTimeoutError) as error:
+            if isinstance(error, KeyboardInterrupt):
+                print_error(
+                    "starling: interrupted. The cluster carries on with any change that it has accepted"
+                )
+            if control.status.is_managed and not hasattr(error, "__notes__"):
+                for line in _ways_back(access, control.client.address):
+                    error.add_note(line)
+            raise
+
+
+def _ways_back(access: Access, address: Address) -> list[str]:
+    with suppress(AdminError), closing(Client(address, access, timeout_s=_LAST_READ_S)) as client:
+        return [each.line for each in withdrawals(read_status(client, with_members=True), show(address))]
+    return []
 
 
 @contextmanager
@@ -78,8 +94,11 @@ def _control(
 
 def _first_problem(access: Access, address: Address) -> str:
     with suppress(AdminError), closing(Client(address, access, timeout_s=NODE_TIMEOUT_S)) as client:
-        for problem in read_overview(client, access, with_sizes=False).problems:
+        found = read_overview(client, access, with_sizes=False)
+        for problem in found.problems:
             return f"needs an operator: {problem.text}; `starling status {show(address)}` says what to do"
+        if lines := [each.line for each in withdrawals(found, show(address))]:
+            return ". ".join([found.summary, *lines])
     return ""
 
 
@@ -194,10 +213,11 @@ def scale(
     with _control(where, access, timeout, as_json) as control:
         _set_shape(control, given)
         _conclude(f"The wanted shape is {describe_shape(control.status.shape)}", as_json)
-        if wait:
-            control.wait_stable()
-        elif wait_drained:
-            control.wait_drained()
+        with if_unfinished(_undo_scale(control, where, given)):
+            if wait:
+                control.wait_stable()
+            elif wait_drained:
+                control.wait_drained()
         shape = control.status.shape
         if any(value not in (None, getattr(shape, name)) for name, value in given.items()):
             raise AdminError(f"somebody has changed the shape meanwhile, to {describe_shape(shape)}")
@@ -215,6 +235,12 @@ def _set_shape(control: Control, given: dict[str, int | None]) -> None:
         if given["nodes"] is None and is_too_few_nodes(str(error), control.status.shape.nodes):
             raise AdminError(f"{error}. An earlier --nodes set that limit, and --nodes 0 lifts it") from error
         raise
+
+
+def _undo_scale(control: Control, where: str, given: dict[str, int | None]) -> str:
+    old = {name: getattr((control.before or control.status).shape, name) for name in given}
+    flags = " ".join(f"--{name} {value}" for name, value in old.items() if given[name] not in (None, value))
+    return flags and f"To return to the previous shape: `starling scale {where} {flags}`"
 
 
 def _what_next(control: Control, where: str) -> str:
@@ -254,12 +280,14 @@ def drain(
             control.undrain(member.id)
             _conclude(_undrained(control, access, member.id, title), as_json)
             return
-        control.drain(member.id)
-        _conclude(f"Draining {title}", as_json)
-        if no_wait:
-            _conclude(_what_next(control, where), as_json)
-            return
-        control.wait_drained(member.id)
+        way_back = undo_drain(control.status, where, member).line
+        with if_unfinished(way_back):
+            control.drain(member.id)
+            _conclude(f"Draining {title}", as_json)
+            if no_wait:
+                _conclude(f"{_what_next(control, where)}. {way_back}", as_json)
+                return
+            control.wait_drained(member.id)
         _conclude(f"[OK] {title} is drained. The cluster removes it once it has stopped", as_json)
 
 
@@ -279,8 +307,9 @@ def pause(where: EntryNode, timeout: Timeout = None, as_json: AsJson = False, *,
     It waits for the current step to end.
     """
     with _control(where, access, timeout, as_json) as control:
-        control.pause()
-        control.wait_idle()
+        with if_unfinished(f"To end the pause: `starling resume {where}`"):
+            control.pause()
+            control.wait_idle()
         _conclude(
             "[OK] The autopilot is paused. Failed nodes are not replaced until `starling resume`", as_json
         )

@@ -7,6 +7,19 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from threading import current_thread, main_thread
 
+from starling.tools.admin.common.waiting import WaitTimeoutError
+
+
+@contextmanager
+def if_unfinished(advice: str) -> Iterator[None]:
+    """Adds advice about what the block leaves behind to Ctrl-C or a timeout. The command line prints it."""
+    try:
+        yield
+    except (KeyboardInterrupt, WaitTimeoutError) as error:
+        if advice:
+            error.add_note(advice)
+        raise
+
 
 @contextmanager
 def stop_requests() -> Iterator[Callable[[], bool]]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from starling.tools.admin.health.findings import Finding, Kind, Severity
+from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
+from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.reports import ClusterReport, NodeReport
 
 NOT_JOINED = Kind(
@@ -48,12 +49,36 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             (), describe_autopilot(report), command=f"starling resume {report.entry}"
         )
     elif status.state in ("waiting", "founding", "no-coordinator"):
-        yield AUTOPILOT_WAITING.found((), describe_autopilot(report))
+        remedies = Remedy(AUTOPILOT_WAITING.remedy), *withdrawals(status, report.entry)
+        yield AUTOPILOT_WAITING.found((), describe_autopilot(report), *remedies)
     yield from (AUTOPILOT_WARNING.found((), text) for text in status.warnings)
     up = _reachable_voters(report)
     if status.voters and 2 * (up - 1) <= len(status.voters):
         margin = "so none may fail" if 2 * up > len(status.voters) else "which is no majority"
         yield NO_EXTRA_VOTER.found((), f"{describe_voters(report)}, {margin}")
+
+
+def withdrawals(status: AutopilotStatus, entry: str) -> Iterator[Remedy]:
+    """Yields the ways to take back the requests that a waiting autopilot has not met."""
+    if status.state != "waiting":
+        return
+    draining = [each for each in status.members if each.id in status.drained and each.role != "spare"]
+    yield from (undo_drain(status, entry, each) for each in draining)
+    shape, scale = status.shape, f"starling scale {entry}"
+    if shape.nodes and status.draining > len(draining):
+        yield Remedy("To keep the nodes with high ordinals, lift the limit", f"{scale} --nodes 0")
+    if shape.size > len(status.members):
+        # Lost nodes look the same, so only the operator knows whether there was a smaller shape.
+        flag = "--shards" if status.shards < shape.shards else "--replicas"
+        yield Remedy("If you have scaled up too far, set the previous shape", f"{scale} {flag} COUNT")
+
+
+def undo_drain(status: AutopilotStatus, entry: str, member: MemberStatus) -> Remedy:
+    is_unique = (
+        sum(each.name == member.name or each.address == member.address for each in status.members) == 1
+    )
+    command = f"starling drain --undo {entry} {member.name if is_unique else member.id}"
+    return Remedy(f"To keep {member.name}, cancel its drain", command)
 
 
 def describe_autopilot(report: ClusterReport) -> str:

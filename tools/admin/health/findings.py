@@ -33,6 +33,10 @@ class Remedy:
     may_lose: str = ""
     follows: bool = False
 
+    @property
+    def line(self) -> str:
+        return f"{self.action}: `{self.command}`"
+
 
 class _Node(Protocol):
     @property

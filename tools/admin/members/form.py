@@ -165,7 +165,7 @@ def wait_until_met(
     try:
         wait_until(what, missing, timeout_s, report)
     except WaitTimeoutError as error:
-        raise AdminError(
+        raise WaitTimeoutError(
             f"{error}. Nodes connect through their cluster bus ports, such as {bus_port}. Check that no "
             "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip). A "
             "self-managing cluster also refuses a node that lacks its password, and logs that"

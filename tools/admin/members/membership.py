@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
+from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import wait_until, when_loaded
@@ -37,13 +38,22 @@ def add_node(
     if _share_secret(entry, client, report):
         report(f"{show(address)} now has the cluster's secret")
     copy_shared_passwords(entry, client)
-    host, port = resolve(address)
+    node_id = client.text("CLUSTER", "MYID")
+    removal = f"starling del-node {show(cluster.entry)} {node_id}"
+    with if_unfinished(f"{show(address)} may have joined. To remove it before you try again: `{removal}`"):
+        _join(cluster, client, node_id, primary, report)
+    return node_id
+
+
+def _join(
+    cluster: Cluster, client: Client, node_id: str, primary: Member | None, report: Callable[[str], None]
+) -> None:
+    host, port = resolve(client.address)
     bus_port = bus_port_of(client)
     # Send MEET from every node. One is normally enough, but if the node was removed recently, the others
     # ignore gossip about it for a minute after CLUSTER FORGET.
     for member in cluster.members:
         when_loaded(partial(cluster.client(member).call, "CLUSTER", "MEET", host, port, bus_port), report)
-    node_id = client.text("CLUSTER", "MYID")
     clients = [*(cluster.client(member) for member in cluster.members), client]
     ids = {member.id for member in cluster.members} | {node_id}
     wait_until_met(
@@ -63,7 +73,6 @@ def add_node(
             report,
         )
     save_views(clients)
-    return node_id
 
 
 def new_secret() -> str:

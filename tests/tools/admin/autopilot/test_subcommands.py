@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from unittest.mock import Mock
 
 import pytest
 
@@ -173,3 +175,52 @@ def test_a_wait_that_returns_and_lasts_is_printed_again(monkeypatch: pytest.Monk
         ["1", "electing"],
         ["6", "settling"],
     ]
+
+
+@pytest.mark.parametrize("ending", ["ctrl-c", "timeout", "no-wait"])
+def test_a_drain_without_a_spare_names_its_undo_until_that_is_run(starling, monkeypatch, ending) -> None:
+    cluster = stable_cluster(3)
+    nodes = f"{FIRST} {at(cluster.hosts[2])}"
+    undo = f"drain --undo {nodes}"
+    if ending == "ctrl-c":
+        monkeypatch.setattr(Control, "wait_drained", Mock(side_effect=KeyboardInterrupt))
+    flag, code = {"ctrl-c": ("", 130), "timeout": ("--timeout 3", 1), "no-wait": ("--no-wait", 0)}[ending]
+    ended = starling(cluster, f"drain {nodes} {flag}", code=code)
+    assert (ended.out + ended.err).count(undo) == 1
+    assert undo in starling(cluster, f"status {FIRST} --wait --timeout 2", code=1).err
+    longer = starling(cluster, f"status {FIRST} --wait --timeout 8", code=1)
+    assert longer.out.count(undo) == longer.err.count(undo) == 1
+    assert undo in starling(cluster, f"status {FIRST}").out
+    starling(cluster, undo, code=0)
+    assert "--undo" not in starling(cluster, f"status {FIRST} --wait", code=0).out
+
+
+@pytest.mark.parametrize("flag", ["--shards", "--replicas"])
+def test_a_scale_that_times_out_names_the_way_back(starling, flag) -> None:
+    cluster = stable_cluster(3)
+    ended = starling(cluster, f"scale {FIRST} {flag} 4 --wait --timeout 3", code=1)
+    assert f"scale {FIRST} {flag}" in starling(cluster, f"status {FIRST}").out
+    (undo,) = re.findall("`starling (.*?)`", ended.err)
+    starling(cluster, undo, code=0)
+    starling(cluster, f"status {FIRST} --wait --timeout 20", code=0)
+
+
+def test_an_interrupted_pause_names_resume(starling, monkeypatch) -> None:
+    monkeypatch.setattr(Control, "wait_idle", Mock(side_effect=KeyboardInterrupt))
+    assert f"starling resume {FIRST}" in starling(stable_cluster(3), f"pause {FIRST}", code=130).err
+
+
+def test_an_interrupted_create_or_add_node_names_the_next_command(starling, monkeypatch) -> None:
+    cluster = SimCluster(1, 4)
+    *founders, new = map(at, cluster.hosts)
+    for module, line in (
+        ("form", f"create {' '.join(founders)} --yes"),
+        ("membership", f"add-node {new} {FIRST}"),
+    ):
+        monkeypatch.setattr(
+            f"starling.tools.admin.members.{module}.save_views", Mock(side_effect=KeyboardInterrupt)
+        )
+        (command,) = re.findall("`starling (.*?)`", starling(cluster, line, code=130).err)
+        monkeypatch.undo()
+        starling(cluster, command, code=0)
+    assert "(3 nodes)" in starling(cluster, f"status {FIRST}").out
