@@ -10,6 +10,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from starling.ctrl_c import interruptible
+
 
 @contextmanager
 def _long_lived_objects() -> Iterator[None]:
@@ -31,6 +33,10 @@ def main(argv: list[str] | None = None) -> int:
             from starling.cluster.node.process import main as node_main
 
         return node_main(args[1:])
+    return interruptible(lambda: _run_subcommand(args))
+
+
+def _run_subcommand(args: list[str]) -> int:
     from starling.tools.subcommands import run
 
     return run(args)

@@ -26,6 +26,7 @@ def probed(port: int) -> Iterator[list[float]]:
         [sys.executable, "-I", __file__, str(port)],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,  # After Ctrl-C, it loses its server and its pipes.
         text=True,
         start_new_session=True,  # It does not receive our Ctrl-C, but exits when its stdin closes.
     ) as process:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import multiprocessing
 import os
+import signal
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from typing import TypeVar
+
+from starling.tools.up.signals import signals_deferred
 
 _Job = TypeVar("_Job")
 _Result = TypeVar("_Result")
@@ -23,7 +26,26 @@ def run_jobs(
     # Spawn instead of fork, so that workers inherit neither the memory that a large simulation left behind
     # nor the parent's progress display.
     context = multiprocessing.get_context("spawn")
-    with ProcessPoolExecutor(count, mp_context=context) as pool:
-        waiting = [pool.submit(work, job) for job in jobs]
-        for done in as_completed(waiting):
-            yield done.result()
+    others = set(multiprocessing.active_children())
+    with ProcessPoolExecutor(count, mp_context=context, initializer=_exit_on_ctrl_c) as pool:
+        try:
+            with signals_deferred():
+                # The workers inherit the mask, which keeps Ctrl-C from interrupting their imports.
+                mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+                try:
+                    waiting = [pool.submit(work, job) for job in jobs]
+                finally:
+                    signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            for done in as_completed(waiting):
+                yield done.result()
+        except BaseException:
+            # The pool would otherwise run all remaining jobs.
+            for worker in set(multiprocessing.active_children()) - others:
+                worker.kill()
+            raise
+
+
+def _exit_on_ctrl_c() -> None:
+    if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])

@@ -20,6 +20,7 @@ import signal
 import sys
 from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -231,7 +232,8 @@ async def serve(links: Links) -> None:
     while line := (await loop.run_in_executor(None, sys.stdin.readline)).strip():
         method, *arguments = json.loads(line)
         await getattr(links, method)(*arguments)
-        print(flush=True)
+        with suppress(BrokenPipeError):  # Ctrl-C may have ended the parent.
+            os.write(sys.stdout.fileno(), b"\n")
     for pidfile in Path(sys.argv[1]).glob("*/node.pid"):
         if pid := NodeDir(pidfile.parent, 0).pid():
             os.kill(pid, signal.SIGKILL)

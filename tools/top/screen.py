@@ -13,6 +13,7 @@ from textual.geometry import Size
 from textual.screen import ModalScreen
 from textual.widgets import DataTable, Footer, Static
 
+from starling.ctrl_c import EXIT_CODE
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.health.findings import Finding
 from starling.tools.admin.monitoring.timeline import ClusterEvent, EventFormatter, describe_event
@@ -88,6 +89,11 @@ class Top(App[None]):
         self._sorted_by = _DEFAULT_SORT
         self._autopilot: AutopilotSummary | None = None
         self._findings: list[Finding] = []
+        self._is_interrupted = False
+
+    def interrupt(self) -> None:
+        """Quits at the next refresh. A signal handler may call this."""
+        self._is_interrupted = True
 
     def compose(self) -> ComposeResult:
         yield Static(id="summary")
@@ -119,6 +125,8 @@ class Top(App[None]):
         """Redraws the summary line, the node table and the events from the latest polled data."""
         if not self.is_running:  # The timer can fire once more while the widgets are being removed.
             return
+        if self._is_interrupted:
+            self.exit(return_code=EXIT_CODE)
         rows, selected = rows_of(self._monitor), self._selected_id()
         if self._columns != (columns := columns_for(rows)):
             self._columns = columns

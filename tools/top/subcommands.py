@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import signal
 import sys
 
 import typer
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.client import Access, AdminError, Client, parse_address
+from starling.tools.admin.common.interrupts import handled
 from starling.tools.admin.subcommands import EntryNode
 
 app = typer.Typer()
@@ -31,7 +33,9 @@ def top(where: EntryNode, *, access: Access) -> None:
         parse_address(where), lambda address: Client(address, access, timeout_s=TIMEOUT_S)
     )
     screen = Top(monitor)
-    screen.run()
+    # KeyboardInterrupt within one of Textual's tasks would print a traceback.
+    with handled([signal.SIGINT], lambda _: screen.interrupt()):
+        screen.run()
     # Exit directly: nothing is left to do, and interpreter shutdown after Textual is noticeably slow.
     sys.stdout.flush()
     os._exit(screen.return_code or 0)
