@@ -86,7 +86,9 @@ class SyntheticCluster:
         return {
             "id": node_id,
             "address": f"127.0.0.1:{7000 + number}",
+            "title": f"127.0.0.1:{7000 + number}",
             "name": f"{7000 + number}",
+            "mention": f"{7000 + number}",
             "state": "ok",
             "primary": None if is_primary else self._primaries[index],
             "beside": self._primaries[index],

@@ -103,6 +103,7 @@ def a_node(number: int, **more: object) -> dict[str, object]:
     """
     port = 17000 + number
     named = {"id": f"{port}", "address": f"127.0.0.1:{port}", "name": f"{port}", "beside": f"{port}"}
+    named |= {"title": named["address"], "mention": named["name"]}
     return {**named, "state": "ok", "primary": None, "slots": [], **more}
 
 

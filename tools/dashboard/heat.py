@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import AdminError, show
+from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.nodes.slot_usage import SlotStats, growth, measured_bytes, slot_stats
 from starling.tools.admin.nodes.topology import Member
@@ -76,7 +76,7 @@ class Heat:
         }
 
     def _read(self, member: Member, metric: str) -> _Reading:
-        silent = _Reading({}, f"{show(member.address)} does not answer.")
+        silent = _Reading({}, f"{self._monitor.name(member)} does not answer.")
         if self._monitor.state(member) in ("paused", "FAIL", "PFAIL"):
             return silent
         try:

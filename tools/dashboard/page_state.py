@@ -17,7 +17,7 @@ from starling.tools.dashboard.rumors import Rumors
 from starling.tools.dashboard.unsharded import UnshardedTables
 from starling.tools.live.autopilot import summarize
 from starling.tools.live.monitor import ClusterMonitor, NodeStatus
-from starling.tools.live.names import short_names
+from starling.tools.live.names import names_in_text, short_names
 from starling.tools.live.rows import NodeRow, address_sort_key, rows_of
 from starling.tools.play.api import Play
 
@@ -78,17 +78,11 @@ class PageState:
         """Returns a label for each node id, including the removed nodes that events still mention."""
         reported = (event.fields for event in self.monitor.events if "address" in event.fields)
         former = {fields["node"]: fields["address"] for fields in reported} | self.monitor.names
-        short = short_names([row.node for row in rows])
-        # A removed node is also shown by its port, if the members are and it shared a host with one.
-        hosts = {host for host, _ in short} if all(name == str(at[1]) for at, name in short.items()) else ()
-        names = {}
-        for node_id, address in former.items():
-            host, _, port = address.rpartition(":")
-            names[node_id] = port if host.strip("[]") in hosts else address
-        return names | {row.id: short[row.node] for row in rows}
+        return names_in_text(rows, former)
 
     def _cluster(self, rows: Sequence[NodeRow], names: Mapping[str, str]) -> dict[str, Any]:
         members = {member.id: member for member in self.monitor.members}
+        short = short_names([row.node for row in rows])
         return {
             "state": "silent"
             if self.monitor.all_unreachable
@@ -100,8 +94,10 @@ class PageState:
             "nodes": [
                 {
                     "id": row.id,
-                    "address": show(row.node),
-                    "name": names[row.id],
+                    "address": show(members[row.id].address),
+                    "name": short[row.node],
+                    "title": row.name,
+                    "mention": names[row.id],
                     # The feed keeps the values that it had in release 1.1.
                     "state": row.state.replace("no answer", "silent").partition(" (")[0],
                     "primary": members[row.id].primary_id,

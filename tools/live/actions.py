@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import psutil
 
-from starling.tools.admin.client import AdminError, show
+from starling.tools.admin.client import AdminError
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.live.processes import Process, is_paused, paused_process_at
@@ -38,20 +38,20 @@ def failover(monitor: ClusterMonitor, member: Member) -> Action:
         ready = [one for one in monitor.members if one.primary_id == member.id]
         ready = [one for one in ready if monitor.state(one) == "ok"]
         if not ready:
-            raise AdminError(f"{show(member.address)} has no replica that could take over")
+            raise AdminError(f"{monitor.name(member)} has no replica that could take over")
         replica = max(ready, key=lambda one: monitor.of(one).number("slave_repl_offset"))
 
     def run() -> None:
         with closing(monitor.client(replica)) as client:
             client.call("CLUSTER", "FAILOVER")
 
-    return Action(f"Make {show(replica.address)} the primary of its shard?", run)
+    return Action(f"Make {monitor.name(replica)} the primary of its shard?", run)
 
 
 def pause(monitor: ClusterMonitor, member: Member) -> Action:
     """Returns an action that sends the node SIGSTOP. Raises AdminError if it is on another machine."""
     process = _process(monitor, member)
-    return _signal("Pause", "SIGSTOP", member, process, process.suspend)
+    return _signal("Pause", "SIGSTOP", monitor.name(member), process, process.suspend)
 
 
 def wake(monitor: ClusterMonitor, member: Member) -> Action:
@@ -63,14 +63,14 @@ def wake(monitor: ClusterMonitor, member: Member) -> Action:
     """
     process = monitor.of(member).process or paused_process_at(member.address) or _process(monitor, member)
     if not is_paused(process):
-        raise AdminError(f"{show(member.address)} is not paused")
-    return _signal("Wake", "SIGCONT", member, process, process.resume)
+        raise AdminError(f"{monitor.name(member)} is not paused")
+    return _signal("Wake", "SIGCONT", monitor.name(member), process, process.resume)
 
 
 def kill(monitor: ClusterMonitor, member: Member) -> Action:
     """Returns an action that sends the node SIGKILL. Raises AdminError if it is on another machine."""
     process = _process(monitor, member)
-    return _signal("Kill", "SIGKILL", member, process, process.kill)
+    return _signal("Kill", "SIGKILL", monitor.name(member), process, process.kill)
 
 
 def toggle_autopilot(monitor: ClusterMonitor, _member: Member) -> Action:
@@ -91,15 +91,15 @@ def toggle_autopilot(monitor: ClusterMonitor, _member: Member) -> Action:
 def _process(monitor: ClusterMonitor, member: Member) -> Process:
     process = monitor.of(member).process
     if process is None or not process.is_running():
-        raise AdminError(f"{show(member.address)} is not a known process on this machine")
+        raise AdminError(f"{monitor.name(member)} is not a known process on this machine")
     return process
 
 
-def _signal(label: str, name: str, member: Member, process: Process, send: Callable[[], None]) -> Action:
+def _signal(label: str, name: str, node: str, process: Process, send: Callable[[], None]) -> Action:
     def run() -> None:
         try:
             send()
         except psutil.Error as error:
-            raise AdminError(f"{show(member.address)}: {error}") from error
+            raise AdminError(f"{node}: {error}") from error
 
-    return Action(f"{label} {show(member.address)} ({name} to process {process.pid})?", run)
+    return Action(f"{label} {node} ({name} to process {process.pid})?", run)

@@ -100,7 +100,7 @@ def _read_status(node: NodeStatus, client: Client, view: list[Member]) -> Autopi
 class ClusterMonitor:
     """Polls every node of a cluster in background threads, starting from the node at `entry`.
 
-    `members` is the CLUSTER NODES reply of one healthy node, `names` maps node ids to addresses, and `events`
+    `members` is the CLUSTER NODES reply of one healthy node, `names` maps node ids to names, and `events`
     merges all nodes' CLUSTER EVENTS logs. `autopilot` is that node's CLUSTER AUTOPILOT STATUS, or None unless
     the cluster manages itself. Polling is suspended while `is_idle` is set. The `on_poll` callback runs after
     each successful poll, in that node's thread. A standalone node counts as a cluster of one. Raises
@@ -147,6 +147,15 @@ class ClusterMonitor:
     def of(self, member: Member) -> NodeStatus:
         """Returns the latest status of a member."""
         return self._nodes.get(member.address) or NodeStatus(member.address, error="has no address")
+
+    def announced(self, member: Member) -> Address:
+        """Returns the host and port by which `starling status` names a member."""
+        known = self._status.member(member.id)
+        return (host, known.port) if known and (host := known.hostname or known.ip) else member.address
+
+    def name(self, member: Member) -> str:
+        address = self.announced(member)
+        return show(address) if address[0] else member.id[:8]
 
     def client(self, member: Member) -> Client:
         """Returns a new connection to a member, for callers that need to send their own commands."""
@@ -220,12 +229,15 @@ class ClusterMonitor:
         with self._lock:
             self.members = members
             present = {member.address: member for member in members if all(member.address)}
-            self.names |= {member.id: show(address) for address, member in present.items()}
+            self._name_members()
             new = [NodeStatus(address) for address in present.keys() - self._nodes.keys()]
             kept = {address: node for address, node in self._nodes.items() if address in present}
             self._nodes = kept | {node.address: node for node in new}
         for node in new:
             threading.Thread(target=self._poll_loop, args=(node,), daemon=True).start()
+
+    def _name_members(self) -> None:
+        self.names |= {each.id: self.name(each) for each in self.members if all(each.address)}
 
     def _poll_loop(self, node: NodeStatus) -> None:
         client = self._connect(node.address)
@@ -286,6 +298,7 @@ class ClusterMonitor:
         if node.address == self._reference and (view := list(report.view)):
             self._update_members(view)
             self._status = status = _read_status(node, client, view)
+            self._name_members()
             self.autopilot = status if status.is_managed else None
         self._on_poll(node, client)
 

@@ -3,10 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import takewhile
 
 from starling.tools.admin.client import Address, show
+from starling.tools.live.rows import NodeRow
+
+
+def names_in_text(rows: Sequence[NodeRow], former: Mapping[str, str]) -> dict[str, str]:
+    """Returns the names of the members and `former` nodes by id, without a host that all members share."""
+    hosts = {row.name.rpartition(":")[0] for row in rows} - {""}
+    prefix = f"{hosts.pop()}:" if len(hosts) == 1 else ""
+    names = {**former, **{row.id: row.name for row in rows}}
+    return {node_id: name.removeprefix(prefix) for node_id, name in names.items()}
 
 
 def short_names(addresses: Collection[Address]) -> dict[Address, str]:

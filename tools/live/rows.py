@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
-from starling.tools.admin.client import Address
+from starling.tools.admin.client import Address, show
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 
 
 class NodeRow(NamedTuple):
-    """The state and metrics of one node. `primary` is set for a replica.
+    """The state and metrics of one node. `node` and a replica's `primary` are announced names.
 
     None marks a number that is unknown or does not apply. The lag is in bytes of the replication stream. The
     last three fields are set only in a self-managing cluster.
@@ -30,11 +31,15 @@ class NodeRow(NamedTuple):
     is_drained: bool = False
     is_coordinator: bool = False
 
+    @property
+    def name(self) -> str:
+        return show(self.node) if self.node[0] else self.id[:8]
+
 
 def address_sort_key(address: Address) -> tuple[list[tuple[int, str]], int]:
     """Returns a sort key that compares addresses numerically, so that 10.0.0.10 comes after 10.0.0.9."""
     host, port = address
-    return [(int(part) if part.isdecimal() else 0, part) for part in host.split(".")], port
+    return [(int(part) if part.isdecimal() else 0, part) for part in re.split("[.-]", host)], port
 
 
 def rows_of(monitor: ClusterMonitor) -> list[NodeRow]:
@@ -65,8 +70,8 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
             lag_bytes = max(0, source.number("master_repl_offset") - node.number("slave_repl_offset"))
     return NodeRow(
         id=member.id,
-        node=member.address,
-        primary=primary.address if primary else None,
+        node=monitor.announced(member),
+        primary=monitor.announced(primary) if primary else None,
         state=monitor.state(member),
         slots=len(member.slots) if member.is_primary and not member.is_standalone else None,
         keys=node.keys if answers else None,

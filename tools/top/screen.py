@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import cache
 from threading import Thread
 from typing import ClassVar
 
@@ -21,18 +22,16 @@ from starling.tools.admin.nodes.topology import Member
 from starling.tools.live import actions
 from starling.tools.live.autopilot import AutopilotSummary, summarize
 from starling.tools.live.monitor import ClusterMonitor
-from starling.tools.live.names import short_names
+from starling.tools.live.names import names_in_text
 from starling.tools.live.rows import NodeRow, rows_of
 from starling.tools.top.findings import FindingsScreen, brief, headline
-from starling.tools.top.table import COLUMNS, Column, columns_for, ordered, short
+from starling.tools.top.table import COLUMNS, ZONE, Column, layouts, ordered, short
 
 _REFRESH_S = 0.5
 _EVENT_WIDTH_MIN = 40
 # These styles have a background colour, so that they also stand out on the selected row.
 _BAD = "bold white on red"
 _WARNING = "bold black on yellow"
-_STATE_WIDTH = 11
-"""The width of the node state column. It fits the usual states, so that the others do not shift."""
 _TRANSIENT_STATES = {"PFAIL", "loading", "syncing"}
 _AUTOPILOT_STYLES = {"good": "bold green", "busy": "bold cyan", "warn": _WARNING}
 _DEFAULT_SORT = next(column for column in COLUMNS if column.title == "role")
@@ -128,9 +127,12 @@ class Top(App[None]):
         if self._is_interrupted:
             self.exit(return_code=EXIT_CODE)
         rows, selected = rows_of(self._monitor), self._selected_id()
-        if self._columns != (columns := columns_for(rows)):
+        if self._columns != (
+            columns := _fitting_columns(rows, self.size.width - self._table.scrollbar_size_vertical)
+        ):
             self._columns = columns
-            self._sorted_by = self._sorted_by if self._sorted_by in columns else _DEFAULT_SORT
+            by_title = {each.title: each for each in columns}
+            self._sorted_by = by_title.get(self._sorted_by.title, by_title[_DEFAULT_SORT.title])
             self._show_columns()
         self._show_rows(ordered(rows, self._sorted_by), selected)
         self._show_autopilot(rows)
@@ -140,8 +142,7 @@ class Top(App[None]):
 
     def _show_autopilot(self, rows: list[NodeRow]) -> None:
         status = self._monitor.autopilot
-        short_name = short_names([row.node for row in rows])
-        summary = summarize(status, rows, {row.id: short_name[row.node] for row in rows}) if status else None
+        summary = summarize(status, rows, names_in_text(rows, {})) if status else None
         if summary != self._autopilot:
             self._autopilot = summary
             pane = self.screen_stack[0].query_one("#autopilot", Static)
@@ -170,7 +171,7 @@ class Top(App[None]):
         """Updates the table, and keeps the same node selected even if its row has moved."""
         table = self._table
         if [row.id for row in rows] != [key.value for key in table.rows]:
-            table.clear()
+            self._show_columns()  # They would keep the widths of the old rows.
             for row in rows:
                 table.add_row(*(_cell_of(row, column) for column in self._columns), key=row.id)
             if selected in table.rows:
@@ -238,12 +239,24 @@ class Top(App[None]):
             self.call_from_thread(self.notify, str(error), severity="error", markup=False)
 
 
+def _fitting_columns(rows: list[NodeRow], width: int) -> tuple[Column, ...]:
+    """Returns the fullest layout that shows the lag. The zone, which follows it, can be scrolled to."""
+
+    @cache
+    def width_of(column: Column) -> int:
+        return max(map(len, [_cell(column, column.title), *(_cell_of(row, column) for row in rows)]))
+
+    choices = [*layouts(rows)]
+    fitting = (each for each in choices if sum(width_of(one) for one in each if one is not ZONE) <= width)
+    return next(fitting, choices[-1])
+
+
 def _cell_of(row: NodeRow, column: Column) -> Text:
     text = column.text(row)
     if column.title != "state":
         return _cell(column, text)
     style = "green" if text == "ok" else _WARNING if text in _TRANSIENT_STATES else _BAD
-    return Text.assemble(" ", (text, style), " " * (_STATE_WIDTH - 1 - len(text)))
+    return Text.assemble(" ", (text, style), " " * (column.width_min - 1 - len(text)))
 
 
 def _cell(column: Column, text: str, style: str = "") -> Text:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import show
 from starling.tools.live.rows import NodeRow, address_sort_key
+
+_NAME_MAX = 26
+_STATE_WIDTH = 11
+"""The width of the node state column. It fits the usual states, so that the others do not shift."""
 
 
 def short(number: int | None, step: int = 1000) -> str:
@@ -28,6 +33,7 @@ class Column(NamedTuple):
     text: Callable[[NodeRow], str]
     order: Callable[[NodeRow], Any]
     is_number: bool = True
+    width_min: int = 0
 
 
 def _descending(name: str) -> Callable[[NodeRow], int]:
@@ -42,9 +48,17 @@ def _role(row: NodeRow) -> str:
     return "spare" if row.is_spare else "primary"
 
 
-COLUMNS = (
-    Column("node", lambda row: show(row.node), lambda row: address_sort_key(row.node), is_number=False),
-    Column("state", lambda row: row.state, lambda row: row.state == "ok", is_number=False),
+def _short_name(row: NodeRow) -> str:
+    """Drops the domain of a hostname, as the subcommands allow, and then the start of a long name."""
+    name = re.sub(r"\.[\w.-]*[A-Za-z][\w.-]*(?=:)", "", row.name)
+    return name if len(name) <= _NAME_MAX else f"…{name[1 - _NAME_MAX :]}"
+
+
+COLUMNS: tuple[Column, ...] = (
+    Column("node", lambda row: row.name, lambda row: address_sort_key(row.node), is_number=False),
+    Column(
+        "state", lambda row: row.state, lambda row: row.state == "ok", is_number=False, width_min=_STATE_WIDTH
+    ),
     Column(
         "role",
         _role,
@@ -63,9 +77,22 @@ COLUMNS = (
 ZONE = Column("zone", lambda row: row.zone, lambda row: row.zone, is_number=False)
 
 
-def columns_for(rows: list[NodeRow]) -> tuple[Column, ...]:
-    """Returns the columns to show. They include the zone only if a node has one."""
-    return (*COLUMNS, ZONE) if any(row.zone for row in rows) else COLUMNS
+_SHORT_NODE = COLUMNS[0]._replace(text=_short_name)
+_SHORT_STATE = COLUMNS[1]._replace(width_min=0)
+_SHORT_ROLE = COLUMNS[2]._replace(text=lambda row: re.sub(r" of [^,]+", "", _role(row)))
+
+
+def layouts(rows: list[NodeRow]) -> Iterator[tuple[Column, ...]]:
+    """Yields ever narrower sets of columns, all with the lag. The zone is shown only if a node has one."""
+    columns = (*COLUMNS, ZONE) if any(row.zone for row in rows) else COLUMNS
+    yield columns
+    are_distinct = len({*map(_short_name, rows)}) == len({row.name for row in rows})
+    for shorter in (_SHORT_STATE, _SHORT_ROLE, _SHORT_NODE if are_distinct else COLUMNS[0]):
+        columns = tuple(shorter if each.title == shorter.title else each for each in columns)
+        yield columns
+    for title in ("slots", "memory", "req/s", "keys"):
+        columns = tuple(each for each in columns if each.title != title)
+        yield columns
 
 
 def _short_primary(row: NodeRow) -> str:

@@ -100,3 +100,15 @@ def test_a_self_managing_cluster_has_an_autopilot_part_and_marked_nodes(watch) -
     # A primary without slots that has a replica is a new shard, and no spare.
     assert not any(one["is_spare"] for one in nodes)
     assert nodes[4]["beside"] == nodes[5]["beside"] == fake.nodes[6].id
+
+
+def test_nodes_have_their_announced_names(watch) -> None:
+    fake = ManagedCluster().announce("db-{}.example")
+    fake.add_event(1, 1000, "fail", node=fake.nodes[2].id)
+    page_state = watch(fake)
+    until("the first polls", lambda: bool(page_state.monitor.events and page_state.monitor.autopilot))
+    found = page_state.parts()
+    assert found["events"][0]["text"] == "db-2.example:7000 is FAIL"
+    assert dict(found["autopilot"]["facts"])["coordinator"] == "db-2.example:7000"
+    node = found["cluster"]["nodes"][1]
+    assert (node["title"], node["name"], node["address"]) == ("db-2.example:7000", "db-2", f"{HOST}:2")

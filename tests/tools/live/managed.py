@@ -25,6 +25,12 @@ class ManagedCluster(FakeCluster):
             "members": [{"id": self.nodes[port].id, "leaving": port in (4, 6)} for port in self.nodes],
         }
 
+    def announce(self, pattern):
+        """Gives each node a hostname, with its number in place of the braces."""
+        for port, member in zip(self.nodes, self.status["members"], strict=True):
+            member |= {"hostname": pattern.format(port), "port": 7000}
+        return self
+
     def client(self, address):
         return _Client(self, address)
 

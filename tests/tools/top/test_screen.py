@@ -228,3 +228,25 @@ def test_a_self_managing_cluster_shows_its_autopilot_which_a_key_pauses_and_resu
             await wait_for_screen(pilot, lambda state=state: state in shown()[0])
 
     run(fake, use)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "shown"),
+    [
+        ("db-{}", "db-4:7000"),
+        ("192.168.100.10{}", "192.168.100.104:7000"),
+        ("starling-{}.starling-headless.production.svc.cluster.local", "starling-4:7000"),
+        ("x" * 60 + "{}", "xx4:7000"),
+    ],
+)
+def test_nodes_have_their_announced_names_and_the_lag_fits_80_columns(pattern: str, shown: str) -> None:
+    async def use(top: Top, pilot: Pilot[None]) -> None:
+        table = top.query_one(DataTable)
+        await wait_for_screen(
+            pilot, lambda: all(each in table.render_line(2).text for each in (shown, "3.0k"))
+        )
+        assert "lag" in table.render_line(0).text
+        await pilot.press("f")
+        assert question(top) == f"Make {pattern.format(4)}:7000 the primary of its shard?"
+
+    run(ManagedCluster().announce(pattern), use)

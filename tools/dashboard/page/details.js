@@ -18,7 +18,7 @@ const nodeOf = address => cluster.nodes.find(node => node.address === address);
 
 function roleOf(node, primary) {
   if (cluster.is_standalone) return metric("role", "standalone");
-  if (primary) return metric("replica of", primary.name);
+  if (primary) return metric("replica of", primary.mention);
   if (node.is_spare) return metric("role", node.is_drained ? "drained" : "spare");
   return metric("slots", slotsIn(node.slots).toLocaleString("en"));
 }
@@ -43,7 +43,7 @@ function showNode(figures) {
 function openNode(node) {
   panel.replaceChildren(
     closeButton(),
-    html("h2", {}, html("span", { class: "dot", "data-colour": node.id }), node.address),
+    html("h2", {}, html("span", { class: "dot", "data-colour": node.id }), node.title),
     html("dl", { id: "figures" }),
     html("div", { id: "actions" }),
   );
@@ -78,7 +78,7 @@ function showSlot(found) {
       "h2",
       {},
       `Slot ${found.slot}`,
-      html("small", {}, ` served by ${nodeOf(found.owner)?.name ?? found.owner}`),
+      html("small", {}, ` served by ${nodeOf(found.owner)?.mention ?? found.owner}`),
     ),
     html(
       "dl",

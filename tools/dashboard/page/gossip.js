@@ -75,7 +75,7 @@ function next() {
 }
 
 on("cluster", cluster => {
-  names = new Map(cluster.nodes.map(node => [node.id, node.name]));
+  names = new Map(cluster.nodes.map(node => [node.id, node.mention]));
   position();
 });
 

@@ -14,7 +14,7 @@ function duration(seconds) {
 }
 
 function describe(move) {
-  const name = id => now("cluster").nodes.find(node => node.id === id).name;
+  const name = id => now("cluster").nodes.find(node => node.id === id).mention;
   const route = `${name(move.from)} → ${name(move.to)}: `;
   if (!move.atomic) {
     // Only the tool knows how many slots a key-by-key reshard will move.

@@ -94,7 +94,7 @@ function makeNode(node, radius, role) {
   const size = Math.min(radius * 0.6, (radius * 2.4) / node.name.length);
   const caption = captionOf(node);
   const choose = () => publish("selection", { node: node.id });
-  const label = [`${node.address}: ${role}`, node.is_coordinator && "coordinator", node.state, node.zone]
+  const label = [`${node.title}: ${role}`, node.is_coordinator && "coordinator", node.state, node.zone]
     .filter(Boolean)
     .join(", ");
   const element = svg(

@@ -31,7 +31,7 @@ function nodeRow(node, { ports = [], in_sync = null, maxmemory = 0 } = {}, figur
   return html(
     "tr",
     {},
-    cell(html("button", { "data-id": node.id, onclick: select }, node.address)),
+    cell(html("button", { "data-id": node.id, onclick: select }, node.title)),
     cell(roleOf(node)),
     cell(node.state, isDown(node) ? "bad" : isHealthy(node) ? "good" : "warn"),
     cell(ports.map(([label, port]) => html("div", {}, `${port} `, html("small", {}, label)))),
