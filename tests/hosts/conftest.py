@@ -11,6 +11,8 @@ from tests.conftest import NO_HOSTS, REQUIRED
 from tests.hosts.network import Network, why_not
 from tests.hosts.site import Site
 
+pytest.register_assert_rewrite("tests.hosts.application", "tests.hosts.procedures")
+
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Network]:

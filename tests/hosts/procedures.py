@@ -4,6 +4,7 @@ Each leaves a healthy cluster of the same shape, so they can follow each other.
 """
 
 import json
+import re
 import shlex
 from contextlib import contextmanager
 
@@ -106,11 +107,12 @@ def grow_and_shrink(site):
 
 def rotate_the_password(site):
     old = site.shell("cat password").strip()
-    site.shell("""openssl rand -hex 32 > new.txt; starling rotate-password a:7000 --new-password-file new.txt
-    cp new.txt password; REDISCLI_AUTH=$(cat password)""")
+    guide = manual.section("security.md", "Rotating a password").replace("HOST:PORT", "a:7000")
+    add, retire = manual.code_blocks(guide, "")[0].splitlines()
+    site.shell(f"openssl rand -hex 32 > new.txt; {add}")
     for name in site.names:
-        site.shell(f"scp password {name}:/etc/starling/")
-    site.shell("starling rotate-password a:7000 --new-password-file new.txt --retire")
+        site.shell(f"scp new.txt {name}:/etc/starling/password")
+    site.shell(f"cp new.txt password; REDISCLI_AUTH=$(cat password); {retire}")
     for name in site.names:
         assert site.call(name, "PING") == ["PONG"]
         assert "WRONGPASS" in site.call(name, "AUTH", old)[0]
@@ -183,7 +185,11 @@ def free_the_space(site):
         until("a refused write", lambda: not site.write())
     site.follow(*procedure, 1, 2)
     site.free_disks(*site.names)
-    site.follow(*procedure, 3, 4)
+    site.follow(*procedure, 3)
+    for remedy in re.findall(r"(?m)^ +(redis-cli .*)", site.shell(WAIT)):
+        site.shell(remedy)
+    until("the saves", lambda: "persistence-failing" not in site.shell(WAIT))
+    site.follow(*procedure, 4)
 
 
 def accept_writes_on_full_disks(site):
