@@ -28,7 +28,7 @@ ETC = {
     "group": "starling:x:0:\n",
 }
 _DISK_BYTES = 16 << 20
-_VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-lx]:7000|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
+_VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-lx](:7000| \d+%)|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
 """Node ids, addresses, counts, sizes and times differ between runs."""
 
 
