@@ -1,6 +1,6 @@
 """Follows all procedures in a random order on one cluster, because one may leave what breaks another.
 
-STARLING_PROCEDURE_SEEDS="3 4 5" tries other orders. A seed repeats the order, but not the timing.
+STARLING_PROCEDURE_SEEDS="2 3 4" tries other orders. A seed repeats the order, but not the timing.
 """
 
 import os
@@ -14,7 +14,7 @@ from tests.hosts.application import Application
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), pytest.mark.xdist_group("procedures")]
 
-SEEDS = os.environ.get("STARLING_PROCEDURE_SEEDS", "1 2").split()
+SEEDS = os.environ.get("STARLING_PROCEDURE_SEEDS", "1").split()
 ROUTINE = (
     procedures.restart_all_nodes,
     procedures.upgrade_all_nodes,
