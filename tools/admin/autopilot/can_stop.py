@@ -56,7 +56,7 @@ class Answer:
 def read_answer(client: Client, access: Access, name: str) -> Answer:
     """Raises AdminError unless `name` identifies a member."""
     report = read_report(client, access)
-    return _confirmed(client, access, report, answer_from(report, name))
+    return _confirmed(client, access, report, _answer_from(report, name))
 
 
 def _confirmed(client: Client, access: Access, report: ClusterReport, answer: Answer) -> Answer:
@@ -83,7 +83,7 @@ def _read_offset(client: Client, _member: MemberStatus) -> int:
     return int(info(client, "replication").get("slave_repl_offset", 0))
 
 
-def answer_from(report: ClusterReport, name: str) -> Answer:
+def _answer_from(report: ClusterReport, name: str) -> Answer:
     if found := missing_facts(report):
         return Answer(name, "", found)
     member = _member_called(report.status, name)
@@ -106,7 +106,7 @@ def await_answer(control: Control, access: Access, name: str) -> Answer:
         nonlocal latest
         latest = None
         report = read_report(client, access)
-        latest = _confirmed(client, access, report, answer_from(report, name))
+        latest = _confirmed(client, access, report, _answer_from(report, name))
         return report.status, "" if latest.is_yes or latest.needs_operator else latest.findings[0].text
 
     try:

@@ -14,7 +14,7 @@ from starling.protocol.error_texts import (
     is_too_few_nodes,
 )
 from starling.tools.admin.access import with_access
-from starling.tools.admin.autopilot.can_stop import answer_from, await_answer
+from starling.tools.admin.autopilot.can_stop import await_answer, read_answer
 from starling.tools.admin.autopilot.control import NODE_TIMEOUT_S, Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
 from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
@@ -22,7 +22,6 @@ from starling.tools.admin.client import Access, Address, AdminError, Client, par
 from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.admin.health.autopilot import undo_drain, withdrawals
-from starling.tools.admin.health.reading import read_report
 from starling.tools.admin.health.waiting import Faults
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.output import print_error, say
@@ -159,7 +158,7 @@ def status(
             if wait:
                 answer = await_answer(control, access, can_stop)
             else:
-                answer = answer_from(read_report(control.client, access), can_stop)
+                answer = read_answer(control.client, access, can_stop)
         for line in [json.dumps(answer.as_json())] if as_json else answer.lines():
             say(line)
         raise typer.Exit(0 if answer.is_yes else NEEDS_OPERATOR)

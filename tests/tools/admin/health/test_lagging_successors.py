@@ -50,7 +50,7 @@ def test_a_yes_waits_until_the_successor_has_the_writes(starling, kind):
     for replica in cluster.replicas:
         delay_stream(replica, 14_000)
     cluster.write()
-    answer = starling(cluster, f"{question(cluster)} --wait --timeout 0.1 --json", code=3).out
+    answer = starling(cluster, f"{question(cluster)} --json", code=3).out
     assert "stop-successor-lags" in answer
     starling(cluster, f"{question(cluster)} --wait", code=0)
     cluster.send(cluster.primary.host, "SHUTDOWN", "FAILOVER")
@@ -66,7 +66,7 @@ def test_one_lagging_replica_of_two_matters_only_if_it_is_preferred(starling, pr
     delay_stream(cluster.replica, 14_000)
     cluster.write()
     for _ in range(2):  # The second time, the replica knows that it lags.
-        starling(cluster, f"{question(cluster)} --wait --timeout 0.1", code=code)
+        starling(cluster, question(cluster), code=code)
         cluster.run(4000)
 
 
@@ -77,7 +77,7 @@ def test_a_small_steady_lag_gets_a_prompt_yes_and_stays_ready(starling):
         stutter(replica, 300)
     assert not cluster.simulation.run_until(lambda: why_not_ready(cluster.replica.node.server), 4000)
     began_ms = cluster.simulation.now_ms
-    starling(cluster, f"{question(cluster)} --wait --timeout 0.1", code=0)
+    starling(cluster, question(cluster), code=0)
     assert cluster.simulation.now_ms - began_ms < 500
 
 
