@@ -218,6 +218,9 @@ class Files(Protocol):
     def size_bytes(self, name: str) -> int | None:
         """Returns a file's size, or None if it does not exist. Raises OSError."""
 
+    def free_bytes(self) -> int | None:
+        """Returns the free space of the working directory's disk, or None if unknown. Never raises."""
+
     def changed_ns(self, name: str) -> int:
         """Returns the Unix time of the last change to a file's inode, or 0 for no file. Raises OSError."""
 

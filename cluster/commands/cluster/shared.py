@@ -118,6 +118,7 @@ def _files(ctx: Context) -> Reply:
             b"acl-file": report.acl_file.encode(errors="surrogateescape"),
             b"has-includes": int(report.has_includes),
             b"lists-users": int(report.lists_users),
+            b"free-bytes": report.free_bytes,
             b"differences": [
                 {
                     b"kind": KIND_NAMES[key[0]].encode(),

@@ -38,6 +38,7 @@ class FileCheck:
         # notices an edit, and so whether that edit beats a shared value.
         self._sources = copy(sources) if sources is not None and sources.can_be_read_again else None
         self._last: tuple[Configuration, Configured] | None = None
+        self._free_bytes: int | None = None
         self._waiting: list[Callable[[FileReport], None]] = []
         self._is_reading = False
 
@@ -65,6 +66,7 @@ class FileCheck:
 
     def _read(self, sources: ConfigSources) -> None:
         """Runs on the thread, which also does the parsing, since an ACL file can be large."""
+        self._free_bytes = self._world.files.free_bytes()
         _ = self._started
         found = sources.read()
         if self._last is not None and self._last[0] is found:
@@ -115,4 +117,5 @@ class FileCheck:
             acl_file=options.aclfile,
             has_includes=bool(options.include),
             lists_users=bool(options.aclfile) or len(now.users) > 1,
+            free_bytes=self._free_bytes,
         )

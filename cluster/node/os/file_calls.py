@@ -66,6 +66,9 @@ class FileCalls(Protocol):
     def synced_size(self, name: str, /) -> int | None:
         """Returns what set_synced_size() has stored, or None. Never raises."""
 
+    def free_bytes(self) -> int | None:
+        """Returns the free space of the working directory's disk, or None if unknown. Never raises."""
+
     def getpid(self) -> int: ...
 
     def is_main_thread(self) -> bool: ...
@@ -180,6 +183,13 @@ class OsFileCalls:
             with contextlib.suppress(OSError, ValueError):
                 return int(os.getxattr(self._path(name), _SYNCED_SIZE))
         return None
+
+    def free_bytes(self) -> int | None:
+        try:
+            status = os.statvfs(self._path("."))
+        except OSError:
+            return None
+        return status.f_bavail * status.f_frsize if status.f_blocks else None  # ramfs has no size.
 
     def getpid(self) -> int:
         return os.getpid()

@@ -46,6 +46,9 @@ class OsFiles:
         status = self._status(name)
         return None if status is None else status.st_size
 
+    def free_bytes(self) -> int | None:
+        return self.calls.free_bytes()
+
     def changed_ns(self, name: str) -> int:
         status = self._status(name)
         return 0 if status is None else status.st_ctime_ns

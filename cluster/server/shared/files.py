@@ -29,3 +29,5 @@ class FileReport(NamedTuple):
     has_includes: bool
     lists_users: bool
     """Whether there is an ACL file, or a `user` line for another user than `default`."""
+    free_bytes: int | None
+    """The free space in `dir`, if known."""

@@ -23,6 +23,7 @@ from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.admin.settings.values import printable
 
 _LISTED_MAX = 4
+_FREE_MIN_BYTES = 1 << 20
 
 FORBIDDEN = Kind(
     "stop-not-permitted",
@@ -504,7 +505,11 @@ def _activity(node: NodeReport) -> str:
 
 def _disk_fault(node: NodeReport) -> str:
     """A failed save counts even where it stops no writes, because a full sync needs the same disk."""
-    fields = node.fields
+    fields, files = node.fields, node.settings.files if node.settings else None
+    # A snapshot is usually smaller than the data in memory.
+    needed_bytes = max(_FREE_MIN_BYTES, node.number("used_memory_dataset") // 2)
+    if files and files.free_bytes is not None and files.free_bytes < needed_bytes:
+        return f"it has {files.free_bytes:,} bytes free, which may not hold a snapshot"
     if (
         fields.get(SICKNESS)
         and ENDED_BY not in fields

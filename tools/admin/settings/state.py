@@ -61,6 +61,8 @@ class FileStatus(NamedTuple):
     has_includes: int
     lists_users: int
     differences: tuple[FileEntry, ...]
+    free_bytes: int | None = None
+    """Release 1.2 does not report this."""
 
     def covers(self, kind: str) -> bool:
         """Whether the node has read a file that could define entries of this kind."""
@@ -110,9 +112,9 @@ def _parse_files(reply: list[Any]) -> FileStatus:
         found = _fields(pairs)
         return [found[name.replace("_", "-")] for name in names]
 
-    status = values(reply, FileStatus._fields)
+    status = values(reply, FileStatus._fields[:-1])
     status[-1] = tuple(FileEntry(*values(each, FileEntry._fields)) for each in status[-1])
-    return FileStatus(*status)
+    return FileStatus._make([*status, _fields(reply).get("free-bytes")])
 
 
 def parse_values(kind: str, reply: list[Any]) -> dict[str, str]:

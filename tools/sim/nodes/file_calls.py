@@ -175,6 +175,9 @@ class SimFileCalls:
         file = self._tree.find(name)
         return file.synced_size if isinstance(file, File) else None
 
+    def free_bytes(self) -> int | None:
+        return 0 if self._disk.fault == "full" else None
+
     def getpid(self) -> int:
         return self._world.pid
 

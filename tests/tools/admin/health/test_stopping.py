@@ -481,6 +481,15 @@ def test_a_yes_warns_of_a_failed_save_that_stops_no_writes(operate):
         assert operator.ask(host) == {}
 
 
+def test_a_yes_warns_of_a_full_disk_before_any_save_has_failed(operate):
+    cluster, operator = operate(Configured(**HANDS_OVER))
+    for host in cluster.hosts:
+        host.disk.fault = "full"
+        assert "0 bytes free" in operator.ask(host)["stop-disk-failing"]["text"]
+        host.disk.fault = None
+        assert operator.ask(host) == {}
+
+
 def test_a_changing_key_count_does_not_repeat_the_progress_line(starling, operate):
     shard, _ = operate(Shard(**HANDS_OVER))
     shard.replica.crash()
