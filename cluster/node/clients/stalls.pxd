@@ -6,7 +6,7 @@ cdef long long _STALL_MS
 @cython.final
 cdef class Stalls:
     cdef public object _now_ms, _unix_ms
-    cdef long long ended_ms, _awake_ms, _clock_offset_ms, _recent_until_ms, _long_until_ms
+    cdef long long ended_ms, _awake_ms, _clock_offset_ms, _recent_until_ms, _long_until_ms, _old_input_until_ms
 
     @cython.locals(now_ms=cython.longlong, length_ms=cython.longlong)
     cdef bint is_recent(self) except -1

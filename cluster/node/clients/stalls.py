@@ -23,6 +23,8 @@ a kernel that was suspended too, hides how long it has waited.
 """
 _CATCH_UP_MS: Final = 1000
 """How long the node may need to accept the connections and read the input of a stall."""
+_REFILL_MS: Final = 250
+"""Input that did not fit into the socket during a stall arrives this soon after it."""
 _RETRANSMIT_MAX_MS: Final = 120_000
 _KERNEL_TICK_MS: Final = 10
 
@@ -33,14 +35,16 @@ class Stalls:
     def __init__(self, world: World) -> None:
         self._now_ms, self._unix_ms = world.now_ms, world.unix_ms
         self._awake_ms, self._clock_offset_ms = world.now_ms(), world.unix_ms() - world.now_ms()
-        self.ended_ms = self._recent_until_ms = self._long_until_ms = 0
+        self.ended_ms = self._recent_until_ms = self._long_until_ms = self._old_input_until_ms = 0
 
     def tick(self) -> None:
         now_ms = self._now_ms()
         # The monotonic clock stands still while the machine is suspended, unlike the wall clock.
         before_ms, self._clock_offset_ms = self._clock_offset_ms, self._unix_ms() - now_ms
-        self._awake_ms -= max(0, self._clock_offset_ms - before_ms)
-        self.is_recent()
+        suspended_ms = max(0, self._clock_offset_ms - before_ms)
+        self._awake_ms -= suspended_ms
+        if self.is_recent() and suspended_ms > _STALL_MS:
+            self._old_input_until_ms = self._recent_until_ms
         self._awake_ms = self._now_ms()
 
     def is_recent(self) -> bool:
@@ -49,6 +53,7 @@ class Stalls:
         length_ms = now_ms - self._awake_ms
         if length_ms > _STALL_MS:
             self.ended_ms = self._awake_ms = now_ms
+            self._old_input_until_ms = max(self._old_input_until_ms, now_ms + _REFILL_MS)
             # TCP doubles its pauses, so a suspended machine can get the input as long again after it.
             until_ms = now_ms + _CATCH_UP_MS + min(length_ms, _RETRANSMIT_MAX_MS)
             self._recent_until_ms = max(self._recent_until_ms, until_ms)
@@ -63,8 +68,15 @@ class Stalls:
         idle = link.idle_times()
         return idle is None or now_ms - max(idle.input_ms, idle.output_ms) <= self.ended_ms + _KERNEL_TICK_MS
 
-    def was_long(self) -> bool:
-        return self._now_ms() < self._long_until_ms
+    def is_timeout(self, link: Link) -> bool:
+        """Judges a client whose input has ended, and that has had no reply since the stall."""
+        now_ms, idle = self._now_ms(), link.idle_times()
+        if idle is not None and now_ms - idle.input_ms > self._old_input_until_ms:
+            return False
+        if now_ms < self._long_until_ms or link.is_broken():
+            return True
+        # Without output after the last request, the client's last packet is the end of its input.
+        return idle is not None and idle.output_ms >= idle.input_ms >= idle.packet_ms + GAVE_UP_MS
 
 
 class StallCheck:
@@ -87,14 +99,9 @@ class StallCheck:
                 self._stall_ms, self.is_unanswered = stalls.ended_ms, True
             if self.is_unanswered and self._link.is_closing():
                 self._has_ended = True
-                self.found_timeout = stalls.was_long() or self._link.is_broken() or self._has_waited()
+                self.found_timeout = stalls.is_timeout(self._link)
         return self.found_timeout
 
     def input_ended(self) -> None:
         self.has_timed_out()
         self._has_ended = True
-
-    def _has_waited(self) -> bool:
-        """Without output after the last request, the client's last packet is the end of its input."""
-        idle = self._link.idle_times()
-        return idle is not None and idle.output_ms >= idle.input_ms >= idle.packet_ms + GAVE_UP_MS

@@ -105,3 +105,12 @@ def test_an_old_shared_change_does_not_replace_a_newer_one(stalled):
     node.world.resume()
     cluster.run(8000)
     assert [Client(cluster, each, PORT).call("AUTH", "app", "new") for each in (node, other)] == [b"OK"] * 2
+
+
+def test_an_idle_client_can_write_and_close_after_the_stall(port):
+    client = port.connect()
+    port.entry.world.stall(3_000_000)
+    port.cluster.run(4500)
+    port.entry.world.stall(5000)  # The request and its end are then read together.
+    client.send("INCR", port.key).half_close()
+    assert port.rest(client) == [1]
