@@ -397,8 +397,8 @@ class AofRewriter:
     @property
     def blocks_shutdown(self) -> bool:
         """Whether the first base file is being written, or is about to be, or must save a primary's data."""
-        if self._aof.drop_reason and self._server.replication.primary is None:
-            return True
+        if self._aof.drop_reason:
+            return self._server.replication.primary is None
         is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
         return self._aof.state == WAITING and (self._rewrite is not None or is_due)
 

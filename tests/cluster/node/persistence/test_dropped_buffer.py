@@ -146,3 +146,14 @@ def test_the_old_files_do_not_count_as_complete_after_a_clean_stop():
     pair.cluster.until(lambda: replica.node.replication.data.state is DataState.CURRENT, 10_000)
     assert logged(replica, "may lack writes that this node has acknowledged")
     assert Connection(pair.cluster, replica).pipeline(["READONLY"], ["LLEN", "list"])[1] == WRITES + 1
+
+
+def test_a_replica_stops_during_the_rewrite():
+    pair = Pair()
+    pair.overflow()
+    hold_children(pair.replica)
+    pair.replica.disk.fault = None
+    pair.cluster.run(6000)
+    assert pair.field("aof_rewrite_in_progress") == "1"
+    assert pair.replica.node.shutdown(save=None, now=True, force=False) is None
+    assert pair.saved_length() == 1
