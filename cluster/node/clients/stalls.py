@@ -18,8 +18,8 @@ TIMED_OUT: Final = b"MASTERDOWN This node was stalled when the connection began 
 _STALL_MS: Final = 200
 """A longer gap between two cron ticks is a stall."""
 _LONG_STALL_MS: Final = 1000
-"""After such a stall, any client that has ended its input counts as timed out. A final QUIT or TLS alert, or
-a kernel that was suspended too, hides how long it has waited.
+"""After such a stall, a client's wait counts from its connect or its last reply, because a final QUIT or TLS
+alert hides when it sent its request.
 """
 _CATCH_UP_MS: Final = 1000
 """How long the node may need to accept the connections and read the input of a stall."""
@@ -73,10 +73,16 @@ class Stalls:
         now_ms, idle = self._now_ms(), link.idle_times()
         if idle is not None and now_ms - idle.input_ms > self._old_input_until_ms:
             return False
-        if now_ms < self._long_until_ms or link.is_broken():
+        if link.is_broken():
             return True
-        # Without output after the last request, the client's last packet is the end of its input.
-        return idle is not None and idle.output_ms >= idle.input_ms >= idle.packet_ms + GAVE_UP_MS
+        is_long = now_ms < self._long_until_ms
+        if (
+            idle is None
+            or idle.output_ms < idle.input_ms
+            or now_ms - idle.packet_ms > self.ended_ms + _KERNEL_TICK_MS
+        ):
+            return is_long  # The last packet may be an ack or a retransmission, so it does not date the end.
+        return (idle.output_ms if is_long else idle.input_ms) - idle.packet_ms >= GAVE_UP_MS
 
 
 class StallCheck:

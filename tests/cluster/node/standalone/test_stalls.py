@@ -16,6 +16,7 @@ def port(request):
 def clients_of_a_stalled_node(port):
     """Returns an established client, and one that waits in the accept queue."""
     established = port.connect()
+    port.cluster.run(50)
     port.entry.world.pause()
     return established, Client(port.cluster, port.entry)
 
@@ -80,7 +81,7 @@ def test_a_client_that_still_waits_gets_its_reply_or_an_error(port, stall_ms):
     assert patient.reply() > 0
     replies = [reply for each in half_closed for reply in port.rest(each)]
     refused = sum(isinstance(each, bytes) and each.startswith(b"MASTERDOWN") for each in replies)
-    assert (len(replies), refused) == (2, 2 * (stall_ms > 1000))
+    assert (len(replies), refused) == (2, int(stall_ms > 1000))  # A new client has provably not waited.
     # Requests that begin after the stall are fresh, however soon their end follows.
     port.cluster.run(20)
     port.entry.world.pause()
