@@ -440,7 +440,7 @@ class ClientConnection(WaitingConnection):
     def release(self, abort: bool = False) -> None:
         """Sends the replies whose replica acks have come or timed out. With `abort`, all time out."""
         acks, replies = self._clients.write_acks, self._replies
-        now_ms = sys.maxsize if abort else self._clients.now_ms()
+        now_ms = sys.maxsize if abort else self._clients.stalls.timeout_clock_ms()
         was_full = replies.held_bytes >= HELD_BYTES_PAUSE
         replies.advance(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), now_ms)
         if not replies.pending:

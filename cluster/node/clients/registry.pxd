@@ -4,6 +4,7 @@ from starling.cluster.engine.engine cimport Engine
 from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
 from starling.cluster.node.clients.addresses cimport is_local
 from starling.cluster.node.clients.memory cimport ClientMemory
+from starling.cluster.node.clients.stalls cimport Stalls
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.server.server cimport Server
 from starling.protocol.resp.reader cimport Limits
@@ -12,7 +13,8 @@ from starling.protocol.reused_lists cimport drop_all
 
 @cython.final
 cdef class Clients:
-    cdef public object host, now_ms, stalls
+    cdef public object host, now_ms
+    cdef readonly Stalls stalls
     cdef readonly Server server
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks

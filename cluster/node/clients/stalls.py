@@ -36,6 +36,7 @@ class Stalls:
         self._now_ms, self._unix_ms = world.now_ms, world.unix_ms
         self._awake_ms, self._clock_offset_ms = world.now_ms(), world.unix_ms() - world.now_ms()
         self.ended_ms = self._recent_until_ms = self._long_until_ms = self._old_input_until_ms = 0
+        self._length_ms = 0
 
     def tick(self) -> None:
         now_ms = self._now_ms()
@@ -52,6 +53,8 @@ class Stalls:
         now_ms = self._now_ms()
         length_ms = now_ms - self._awake_ms
         if length_ms > _STALL_MS:
+            is_catching_up = self._awake_ms < self.ended_ms + _CATCH_UP_MS
+            self._length_ms = max(length_ms, self._length_ms * is_catching_up)
             self.ended_ms = self._awake_ms = now_ms
             self._old_input_until_ms = max(self._old_input_until_ms, now_ms + _REFILL_MS)
             # TCP doubles its pauses, so a suspended machine can get the input as long again after it.
@@ -60,6 +63,11 @@ class Stalls:
             if length_ms >= _LONG_STALL_MS:
                 self._long_until_ms = self._recent_until_ms
         return now_ms < self._recent_until_ms
+
+    def timeout_clock_ms(self) -> int:
+        """Returns the time for deadlines. It omits a stall until the acks that waited have been read."""
+        is_recent, now_ms = self.is_recent(), self._now_ms()
+        return now_ms - self._length_ms if is_recent and now_ms < self.ended_ms + _CATCH_UP_MS else now_ms
 
     def has_delayed(self, link: Link) -> bool:
         """Returns whether a new connection may have waited in the accept queue during the stall."""

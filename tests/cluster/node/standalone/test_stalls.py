@@ -3,7 +3,7 @@
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.standalone.ports import Client, Port
+from tests.cluster.node.standalone.ports import Client, Port, unsharded
 
 pytestmark = pytest.mark.slow
 
@@ -115,3 +115,16 @@ def test_an_idle_client_can_write_and_close_after_the_stall(port):
     port.entry.world.stall(5000)  # The request and its end are then read together.
     client.send("INCR", port.key).half_close()
     assert port.rest(client) == [1]
+
+
+def test_a_primary_s_own_stall_does_not_time_out_its_acks():
+    cluster = unsharded(cluster_node_timeout="5000")
+    client, primary = Client(cluster, cluster.primary), cluster.primary
+    assert client.call("RPUSH", "jobs", "job") == 1
+    for host in cluster.hosts:
+        if host is not primary:
+            host.world.stall(200_000)  # Their acks then arrive behind the primary's overdue timers.
+    client.send("BLPOP", "jobs", 0)
+    cluster.run(5)
+    primary.world.stall(2_000_000)
+    assert client.reply() == [b"jobs", b"job"]
