@@ -317,7 +317,7 @@ class Components:
             or self._state.slot_map.importing
             or self._state.slot_map.own_migrations
         )
-        self.slots.restore()
+        self.slots.restore(has_hand_over_epoch=loaded.has_hand_over_epoch)
         self.roles.begin()
         if owns and self._state.members.others:
             self.health.restarted()

@@ -21,6 +21,7 @@ therefore announces that `end` closes the line. It comes before lastVoteEpoch, w
 Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
 - `idCheck`: the members run a release that answers the check of this node's id (identity/).
+- `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -183,6 +184,8 @@ def saved_text(state: State) -> str:
     )
     if state.identity.members_have_check():
         lines[-1] += " idCheck 1"
+    if not state.env.settings.write_acks:
+        lines[-1] += " handOverEpoch 1"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -241,6 +244,7 @@ class SavedView:
     last_vote_epoch: int = 0
     incarnation: int = 0
     members_have_check: bool = False
+    has_hand_over_epoch: bool = False
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -358,6 +362,7 @@ class _Parser:
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.members_have_check = "idCheck" in pairs
+        view.has_hand_over_epoch = "handOverEpoch" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:

@@ -177,13 +177,7 @@ class Slots:
         if not slots or self._me.is_replica or self._settings.write_acks:
             return
         self._outbox.trace("warning", f"Completing the move of {slots.bit_count()} slots that have no owner")
-        if self._forgotten.was_target:
-            self.claim(slots)
-            return
-        for node_id, listed in self._forgotten.pop(slots).items():
-            if (owner := self._members.get(node_id)) is not None:
-                self._hand_over(listed, self._members.current_primary(owner))
-        self._remind()
+        self.claim(slots)
 
     def admit_restored(self, claim: ClaimFact) -> None:
         """A claim from nodes.conf has no version. This keeps it from losing to an older one that we have."""
@@ -512,10 +506,8 @@ class Slots:
         if not self._settings.write_acks:
             # The new owner needs this epoch anyway. It shows after a restart that we were not the target.
             self._epochs.see(self._me.config_epoch + 1)
-        self._hand_over(1 << slot, owner)
-
-    def _hand_over(self, slots: int, owner: Peer) -> None:
-        self._forgotten.pop(slots)
+        slots = 1 << slot
+        self._forgotten.discard(slots)
         # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
         self._states.hand_over_epoch = self._me.config_epoch
@@ -557,7 +549,7 @@ class Slots:
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Announces to the cluster that this node owns these slots, and starts to serve them at once."""
         self._states.apply(SlotEvent.CLAIM, slots)
-        self._forgotten.pop(slots)
+        self._forgotten.discard(slots)
         self._slot_map.marks.drop_accepted(slots)
         if imported:
             self._note_sources(slots)
@@ -618,9 +610,11 @@ class Slots:
             raise CommandRefused(f"ERR Slot {slot} specified multiple times")
         seen.add(slot)
 
-    def restore(self) -> None:
+    def restore(self, *, has_hand_over_epoch: bool) -> None:
         """Assigns the slots loaded from nodes.conf, in which no two claims overlap."""
-        self._forgotten = ForgottenSlots(self._members.others, self._me.config_epoch, self._epochs.current)
+        if has_hand_over_epoch and self._me.config_epoch == self._epochs.current:
+            listed = sum(peer.claims for peer in self._members.others)
+            self._forgotten = ForgottenSlots(listed, self._me.config_epoch)
         for peer in self._members.peers.values():
             if peer.claims:
                 self._assign(peer.claims, {peer.node_id: peer.claims})

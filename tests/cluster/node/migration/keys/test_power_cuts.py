@@ -105,15 +105,6 @@ def test_a_drained_source_reminds_a_target_whose_claim_never_left():
     assert_recovers(shards)
 
 
-def test_a_restarted_source_completes_its_hand_over():
-    shards = filled()
-    shards.source.call("CLUSTER", "BUMPEPOCH")
-    shards.run(500)
-    move(shards, 0, [shards.source])
-    restart(shards.source)
-    assert_recovers(shards)
-
-
 def test_a_deleted_slot_stays_unassigned_after_a_restart():
     shards = filled()
     shards.source.call("CLUSTER", "BUMPEPOCH")
@@ -122,3 +113,22 @@ def test_a_deleted_slot_stays_unassigned_after_a_restart():
     restart(shards.source)
     shards.run(5000)
     assert not any(host.core.owners.id_of(100) for host in shards.cluster.hosts)
+
+
+@pytest.mark.parametrize("was_older", [False, True])
+def test_a_restarted_source_does_not_get_the_slot_back(was_older):
+    shards = filled()
+    source = shards.source
+    source.call("CLUSTER", "BUMPEPOCH")
+    shards.run(500)
+    move(shards, 0, ())
+    shards.target.crash()
+    setslot([source], 0, "NODE", shards.target)
+    epoch, config = source.core.me.config_epoch, saved_config(source)
+    if was_older:
+        config = config.replace(b" handOverEpoch 1", b"")
+        config = config.replace(b"currentEpoch %d" % (epoch + 1), b"currentEpoch %d" % epoch)
+    cut_power(shards, source, config)
+    start_all((source, shards.target))
+    shards.run(5000)
+    assert not source.core.me.claims & 1
