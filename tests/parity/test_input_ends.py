@@ -151,11 +151,6 @@ def wait_for_end(port, client, case):
     port.until("the client's end", lambda: all(listed not in each.ask("CLIENT LIST")[0] for each in viewers))
 
 
-def is_pause_a_stall(port, case):
-    """One address refuses CLIENT PAUSE. To its clients, a pause on a node's own port is a slow shard."""
-    return case.obstacle == "pause" and len(port.admins) > 1
-
-
 def may_drop_the_rest(port, case):
     """One address drops the rest of a pipeline whose client has timed out on a shard that stays stalled."""
     has_timed_out = case.end == "close" and case.end_after_ms >= GAVE_UP_MS
@@ -178,9 +173,7 @@ def play(port, case):
         "script": running_script(port, port.admins[len(tail) % len(port.admins)]),
         "stall": port.stalled(),
     }
-    if is_pause_a_stall(port, case):
-        delays["pause"] = paused(port)
-    with paused(port) if case.obstacle == "pause" and "pause" not in delays else nullcontext():
+    with paused(port) if case.obstacle == "pause" else nullcontext():
         with delays.get(case.obstacle, nullcontext()):
             if tail:
                 client.write(tail)
@@ -204,19 +197,14 @@ def effects_on(port):
 
 
 def check(port, case, redis):
-    on_redis = case
-    if is_pause_a_stall(port, case):
-        # A held BLPOP is cancelled even there, but only if the end reaches its shard before the pause ends.
-        case = replace(case, tail=tuple(each for each in case.tail if not each.endswith("full 0")))
-        on_redis = replace(case, obstacle="stall")
-    expected_replies, expected_effects = redis(on_redis)
+    expected_replies, expected_effects = redis(case)
     assert play(port, case)[: len(expected_replies)] == expected_replies
     if case.end == "close":  # The last requests may still be on their way between nodes.
         with suppress(TimeoutError, WaitTimeoutError):
             port.until("the effects", lambda: effects_on(port) == expected_effects)
     effects = effects_on(port)
     if effects != expected_effects and may_drop_the_rest(port, case):
-        shorter = (replace(on_redis, tail=case.tail[:size], cut_bytes=0) for size in range(1, len(case.tail)))
+        shorter = (replace(case, tail=case.tail[:size], cut_bytes=0) for size in range(1, len(case.tail)))
         assert any(effects == redis(each)[1] for each in shorter), "the requests that ran are no prefix"
     else:
         assert effects == expected_effects

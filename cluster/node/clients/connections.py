@@ -67,6 +67,10 @@ _WAITING: Final = (State.WAITING, State.BLOCKED, State.ENDED_WAITING)
 class RelayedLink(Protocol):
     """What the link of a relayed client has beyond `Link`. standalone/tunnel.py documents it."""
 
+    on_pause: Callable[[], None] | None
+
+    def signal_pause(self) -> None: ...
+
     def report_login(self, *, is_logged_in: bool) -> None: ...
 
     def when_drained(self, callback: Callable[[], None]) -> None: ...
@@ -375,8 +379,25 @@ class ClientConnection(WaitingConnection):
         self._apply(Event.BLOCK if wait is not None and wait.reason in BLOCKS_IN_REDIS else Event.WAIT)
         if self._state is State.BLOCKED:
             self._check_cancel()
+        if self._origin.stream is not None and self._link is not None and self._is_in_client_pause():
+            link = cast("RelayedLink", self._link)
+            link.on_pause = self._cancel_paused
+            link.signal_pause()
         if not self._is_running and (self._is_paused or self._state is _CLOSING):
             self._clients.continue_soon(self)
+
+    def _is_in_client_pause(self) -> bool:
+        """The pause of a failover does not count, because a routed request is resent after it."""
+        wait = self.session.waiting
+        return (
+            wait is not None
+            and wait.reason is WaitReason.PAUSE
+            and self._clients.server.is_paused_for("client")
+        )
+
+    def _cancel_paused(self) -> None:
+        if self._is_in_client_pause():
+            self.close()
 
     def _check_cancel(self) -> None:
         """An entry node sends CANCEL behind a blocking command if its client's input has ended."""
@@ -531,10 +552,10 @@ class ClientConnection(WaitingConnection):
         """A blocked or paused client is read on, because its disconnect arrives only after all its input."""
         if self._is_limited or self._requests.unparsed_bytes <= UNPARSED_BYTES_PAUSE:
             return self._is_limited
-        if self._router is not None:
-            return not self._router.needs_input()
-        wait, memory = self.session.waiting, self._clients.memory
-        if wait is not None and wait.reason is WaitReason.PAUSE:
+        router, wait, memory = self._router, self.session.waiting, self._clients.memory
+        if router is not None and router.needs_input():
+            return False
+        if (wait is not None and wait.reason is WaitReason.PAUSE) if router is None else router.is_paused():
             is_long = self._requests.unparsed_bytes > self._clients.limits.query_buffer_bytes // _PAUSED_SHARE
             return is_long or memory.total_bytes > memory.limit_bytes // _PAUSED_SHARE
         return wait is None or wait.reason not in (WaitReason.KEYS, WaitReason.REPLICAS)

@@ -44,6 +44,10 @@ class RequestRouter:
         """Whether the client must be read although its requests wait."""
         raise NotImplementedError
 
+    def is_paused(self) -> bool:
+        """Whether CLIENT PAUSE on another node may hold a request."""
+        raise NotImplementedError
+
     def is_in_reply(self) -> bool:
         """Whether take_reply() has stopped in the middle of a reply."""
         raise NotImplementedError

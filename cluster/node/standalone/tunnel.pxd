@@ -37,7 +37,7 @@ cdef class Tunnel:
 
 
 cdef class Stream(LinkOutput):
-    cdef public object id, peer_address, local_address, client, on_drained, on_login
+    cdef public object id, peer_address, local_address, client, on_drained, on_login, on_pause
     cdef StallCheck stall_check
     cdef readonly bint has_dropped_output
     cdef Tunnel _tunnel

@@ -36,6 +36,10 @@ PING: Final = 7
 LOGGED_OUT: Final = 8
 """From the primary: the client has yet to authenticate, until LOGGED_IN. Earlier releases ignore both."""
 LOGGED_IN: Final = 9
+PAUSE: Final = 10
+"""From an owner: CLIENT PAUSE holds a routed request. The entry node echoes it once the client's input has
+ended, which cancels that request. Earlier releases ignore it.
+"""
 
 ABORTED: Final = "aborted by the other end"
 
@@ -245,6 +249,7 @@ class Stream(LinkOutput):
         """Called when output that had to wait has all been sent."""
         self.on_login: Callable[[bool], None] | None = None
         """Called when the primary reports whether the client is authenticated."""
+        self.on_pause: Callable[[], None] | None = None
         self._tunnel = tunnel
         self._endpoint: Endpoint | None = endpoint
         self._on_input: Callable[[bytes], None] | None = endpoint.received
@@ -309,6 +314,10 @@ class Stream(LinkOutput):
     def report_login(self, *, is_logged_in: bool) -> None:
         """Lets the relay, which parses no requests, know which clients to close first at its own limits."""
         self._tunnel.signal(self.id, LOGGED_IN if is_logged_in else LOGGED_OUT)
+
+    def signal_pause(self) -> None:
+        if self._endpoint is not None:
+            self._tunnel.signal(self.id, PAUSE)
 
     def when_drained(self, callback: Callable[[], None]) -> None:
         """Calls `callback` once, from a timer, when the output that is waiting has been sent."""
@@ -384,6 +393,8 @@ class Stream(LinkOutput):
             self._read()
         elif kind in (LOGGED_IN, LOGGED_OUT) and self.on_login is not None:
             self.on_login(kind == LOGGED_IN)
+        elif kind == PAUSE and (on_pause := self.on_pause) is not None:
+            self._guarded(on_pause)
 
     def flush(self) -> None:
         """Sends as much queued output as the window and the tunnel allow."""
@@ -414,7 +425,7 @@ class Stream(LinkOutput):
         if endpoint is None:
             return
         self._ending, self._is_paused = CLOSE, True
-        self._output = self._on_input = self.on_drained = self.on_login = None
+        self._output = self._on_input = self.on_drained = self.on_login = self.on_pause = None
         self._unsent_bytes = 0
         self._input.clear()
         self._tunnel.forget(self)

@@ -80,6 +80,8 @@ class RoutedClient(RequestRouter):
         self._pipeline.begin()
         if self._stall_check.has_timed_out():
             self._pipeline.may_resend = False
+        if self._has_ended:
+            self._pipeline.cancel_if_paused()
         if self._reset_due_ms and self._world.now_ms() >= self._reset_due_ms:
             self._reset_due_ms = 0
             self.session.close_after_reply |= self._link.is_broken()
@@ -166,6 +168,9 @@ class RoutedClient(RequestRouter):
     def needs_input(self) -> bool:
         # Many clients send a whole pipeline before they read. Pausing one of those would deadlock it.
         return self._backed_up_ms > 0 or self._is_blocked()
+
+    def is_paused(self) -> bool:
+        return bool(self._pipeline.replies.paused)
 
     def is_in_reply(self) -> bool:
         return self._pipeline.replies.begun is not None

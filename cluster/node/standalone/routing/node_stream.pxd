@@ -13,6 +13,7 @@ cdef class Replies:
     cdef public object on_change
     cdef public long long size_bytes
     cdef public bint has_returned, is_truncated
+    cdef public dict paused
     cdef public Request begun
 
     cdef add(self, Request request, bytes piece)

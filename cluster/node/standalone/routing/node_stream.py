@@ -34,6 +34,8 @@ class Replies:
         """The request of whose reply the client has been sent a part."""
         self.is_truncated = False
         """Whether the rest of that reply is lost, or a node has dropped a blocked request after cancel()."""
+        self.paused: dict[NodeStream, bool] = {}
+        """The streams that CLIENT PAUSE has held, and whether each was asked to cancel its request."""
 
     def add(self, request: Request, piece: bytes) -> None:
         request.reply.append(piece)
@@ -148,7 +150,11 @@ class NodeStream:
     # Called by the tunnel
 
     def connected(self, _link: Link) -> None:
-        self._is_accepted = True
+        self._is_accepted, self.link.on_pause = True, self._paused
+
+    def _paused(self) -> None:
+        self._replies.paused[self] = False
+        self._replies.on_change()
 
     def received(self, data: bytes) -> None:
         if not self._is_accepted:
@@ -172,6 +178,8 @@ class NodeStream:
             at = end
         del self._sent[: self._answered]
         self._answered = 0
+        if self._replies.paused and not self._sent:
+            self._replies.paused.pop(self, None)
         self._replies.on_change()
 
     def _end_reply(self, request: Request) -> None:

@@ -86,6 +86,7 @@ class Pipeline:
         for stream in self.streams.values():
             stream.link.abort()
         self.streams.clear()
+        self.replies.paused.clear()
         self._pending.clear()
         self.count = self._request_bytes = self._paused_count = self.replies.size_bytes = 0
 
@@ -180,6 +181,7 @@ class Pipeline:
             if stream.is_closed:
                 self.lost_counts.add(stream.confirmed)
                 del self.streams[stream.node_id]
+                self.replies.paused.pop(stream, None)
 
     def _step(self, request: Request) -> None:
         """Runs a procedure until it needs more replies."""
@@ -232,6 +234,15 @@ class Pipeline:
             if request.is_sent:
                 peer = self._tunnels.core.peers.get(request.node_id)
                 self.streams[request.node_id].cancel(peer is None or peer.lacks(Capability.ROUTED_CANCEL))
+
+    def cancel_if_paused(self) -> None:
+        """Makes paused nodes close their streams. The client's later requests must then not run either."""
+        for stream, was_asked in self.replies.paused.items():
+            if stream.is_closed:
+                self._session.close_after_reply |= was_asked
+            elif not was_asked:
+                self.replies.paused[stream] = True
+                stream.link.signal_pause()
 
     def _take(self, request: Request, out: bytearray) -> bool:
         """Moves a reply to `out`, and returns whether that was all of it."""

@@ -160,8 +160,18 @@ def test_a_pause_cancels_a_long_pipeline_whose_client_has_closed(port):
     for _ in range(30):
         client.send_all(*[("INCR", port.key)] * 1000)
     client.close()
-    port.cluster.run(1500)
+    port.cluster.run(100)
     assert port.admin.call("CLIENT", "UNPAUSE") == b"OK"
     port.cluster.run(2000)
-    # To one address, a paused shard is a slow one, which runs the requests that it was sent.
-    assert int(port.admin.call("GET", port.key) or 0) == REQUESTS_MAX * isinstance(port.cluster, Routed)
+    assert port.admin.call("GET", port.key) is None
+
+
+def test_a_stalled_shard_gets_no_more_of_a_long_pipeline_whose_client_has_closed():
+    port = Port("routed")
+    client = port.connect()
+    port.owner.world.stall(1_500_000)
+    for _ in range(30):
+        client.send_all(*[("INCR", port.key)] * 1000)
+    client.close()
+    port.cluster.run(3500)
+    assert int(port.admin.call("GET", port.key)) == REQUESTS_MAX
