@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.cluster.node.standalone.routing.pipeline import REQUESTS_MAX
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.standalone.ports import KINDS, Port
@@ -174,4 +173,4 @@ def test_a_stalled_shard_gets_no_more_of_a_long_pipeline_whose_client_has_closed
         client.send_all(*[("INCR", port.key)] * 1000)
     client.close()
     port.cluster.run(3500)
-    assert int(port.admin.call("GET", port.key)) == REQUESTS_MAX
+    assert int(port.admin.call("GET", port.key)) == 128  # That many were outstanding.
