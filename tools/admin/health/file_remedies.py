@@ -21,10 +21,14 @@ from starling.tools.admin.settings.state import (
     NodeSettings,
     is_secret,
 )
-from starling.tools.admin.settings.values import accepts, passwords
+from starling.tools.admin.settings.values import accepts, is_admin, passwords
 
 SHAPE_FLAGS = {"cluster-shards": "--shards", "cluster-replicas": "--replicas"}
 SECRET = '"${SECRET:?}"'
+KEEP_AN_ADMIN = Remedy(
+    "Before you delete or restrict this user, enable another one that may run ACL SETUSER, on all nodes and "
+    "in their files. Otherwise you may be locked out"
+)
 _ACCESS_DIRECTIVES = re.compile(
     r"bind|protected-mode|rename-command|aclfile|acl-pubsub-default|sentinel-require-auth|(.*-)?port"
     r"|(requirepass|masterauth|masteruser|cluster-secret|unixsocket|tls-|enable-).*"
@@ -71,6 +75,18 @@ def deletion(name: str, nodes: Iterable[NodeSettings]) -> str:
     if any(each.values.get(DIRECTIVE, {}).get("masteruser") == name for each in nodes):
         return "Replicas may log in as it, so first change masteruser and masterauth. Then delete the user"
     return "Delete the user, which locks out its clients"
+
+
+def locks_out(name: str, rules: str | None, nodes: Sequence[NodeSettings]) -> bool:
+    """Whether giving a user these rules may leave no administrator. Another one counts only if all nodes
+    and their files agree on that, since the remedy of its own finding could otherwise remove it too.
+    """
+    held = [each.values[USER] for each in nodes if USER in each.values]
+    if is_admin(rules) or not any(is_admin(users.get(name)) for users in held):
+        return False
+    differences = (each for node in nodes if node.files for each in node.files.differences)
+    doubtful = {name, *(one.name for one in differences if one.kind == USER and not is_admin(one.configured))}
+    return not any(all(is_admin(users.get(other)) for users in held) for other in held[0].keys() - doubtful)
 
 
 def needs_no_password(rules: str | None) -> bool:
@@ -134,6 +150,8 @@ class FileDrift:
     def apply(self) -> Remedy:
         """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
         entry = self.entry
+        if entry.kind == USER and locks_out(entry.name, entry.configured, self.all_nodes):
+            return KEEP_AN_ADMIN
         action, command = self._apply_user() if entry.kind == USER else self._apply_directive()
         action += access_warning(entry.kind, entry.name, self.all_nodes)
         if entry.shared and not self.files_agree:

@@ -9,12 +9,14 @@ from dataclasses import replace
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.health.file_remedies import (
+    KEEP_AN_ADMIN,
     SECRET,
     access_warning,
     controls_access,
     deletion,
     has_same_passwords,
     left_to_operator,
+    locks_out,
     loss_from,
     needs_no_password,
     quoted,
@@ -189,6 +191,8 @@ def _set_everywhere(
         command = f'starling function load {entry} "${{FILE:?}}" --replace'
         return Remedy(f"{action}: delete the library, or load it from $FILE", command)
     if kind == USER:
+        if locks_out(name, value, nodes):
+            return KEEP_AN_ADMIN
         if value is None:
             return Remedy(deletion(name, nodes), f"starling acl deluser {target}")
         args, note = setuser_args(value, keeps_passwords=has_same_passwords(name, nodes))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Iterable, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from hashlib import sha256
 from importlib import import_module
 
@@ -57,6 +57,14 @@ def passwords(rules: str | None) -> set[str]:
 
 def is_enabled(rules: str | None) -> bool:
     return "on" in (rules or "").split(" ")
+
+
+@lru_cache(maxsize=4096)
+def is_admin(rules: str | None) -> bool:
+    """Whether a user with these rules can log in and run ACL SETUSER."""
+    if not (rules and is_enabled(rules) and passwords(rules)):
+        return False
+    return any("acl|setuser" in _allowed(each, only_redis_7_0=False) for _, each in _selectors(rules))
 
 
 def with_passwords(rules: str, new: Iterable[str]) -> str:

@@ -1,7 +1,7 @@
 """Changes passwords, files and users at random, and runs every command that the tools then advise.
 
-No command may admit a login that neither the files nor any node allowed before it. Each command runs on its
-own replay of the seed, since the remedies of a finding are alternatives.
+No command may admit a login that neither the files nor any node allowed before it, or lock out the last
+administrator. Each runs on its own replay of the seed, since the remedies of a finding are alternatives.
 """
 
 import json
@@ -12,6 +12,7 @@ from random import Random
 import pytest
 
 from starling.cluster.node.config.acl_file import define_users
+from starling.cluster.session.acl.rules import find_command
 from starling.cluster.session.acl.users import Users
 from starling.tools.admin.health.file_remedies import quoted
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
@@ -19,7 +20,7 @@ from tests.tools.admin.health.console import Console
 
 pytestmark = pytest.mark.slow
 SEEDS = int(os.environ.get("STARLING_REMEDY_SEEDS", "60"))
-CI_SEEDS = 6, 19, 26
+CI_SEEDS = 4, 6, 19, 26
 NAMES, PASSWORDS, UNKNOWN = ("default", "app"), "ABCDE", "?"
 
 
@@ -29,6 +30,10 @@ def staged(starling, seed):
     cluster = Configured(source, files={"secret": "A"}, acl=random.choice([None, []]))
     for _ in range(random.randint(2, 7)):
         change(cluster, random, source)
+    if seed % 4 == 0:  # The files take away what may be the last administrator.
+        cluster.do(f"ACL SETUSER default {random.choice(['off', '-acl'])}")
+        line = random.choice([None, "off nopass +@all", "on nopass +@all -acl|setuser", "on +@all"])
+        cluster.edit("user admin ", line, ACL if ACL in cluster.template else CONF)
     cluster.run(1500)
     return Console(starling, cluster)
 
@@ -90,6 +95,12 @@ def logins(all_users):
     }
 
 
+def has_admin_login(host):
+    users, spec = host.node.server.users, find_command(b"acl|setuser")
+    found = (users.log_in(each.name, password.encode()) for each in users for password in PASSWORDS)
+    return any(each and each.allows(spec, [b"acl", b"setuser", b"app"]) for each in found)
+
+
 def in_force(cluster):
     return logins(host.node.server.users for host in cluster.hosts)
 
@@ -134,7 +145,7 @@ def advice(tool):
     "seed",
     [pytest.param(each, marks=[pytest.mark.release] * (each not in CI_SEEDS)) for each in range(SEEDS)],
 )
-def test_no_remedy_admits_a_new_login(starling, seed):
+def test_no_remedy_admits_a_new_login_or_locks_out_the_last_admin(starling, seed):
     for command, reason in advice(staged(starling, seed)).items():
         tool = staged(starling, seed)
         cluster = tool.cluster
@@ -143,5 +154,6 @@ def test_no_remedy_admits_a_new_login(starling, seed):
         # A save can overwrite a line's `off`, but leaves the password file alone.
         allowed_in_files = allowed | edited_passwords(cluster, cluster.hosts)
         tool.follow({"command": command})
+        assert all(map(has_admin_login, cluster.hosts)), f"{reason}: {command}"
         assert in_force(cluster) <= allowed, f"{reason}: {command}"
         assert in_files(cluster) <= allowed_in_files, f"{reason}: {command}"
