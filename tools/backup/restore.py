@@ -21,9 +21,9 @@ from starling.tools.admin.migration import retry
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import require_commands, require_size
 from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.copying import copy_entries, keeping_passwords, login_warnings
-from starling.tools.admin.settings.state import USER, Entries, parse_values
-from starling.tools.admin.settings.values import title
+from starling.tools.admin.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
+from starling.tools.admin.settings.state import USER, Entries, parse_values, read_shared
+from starling.tools.admin.settings.values import are_equal, title
 from starling.tools.backup import functions, shared_state
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
@@ -39,6 +39,10 @@ _ATTEMPTS = 4
 _NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
 _KEEP_ADVICE = " by the backup's, even if you have retired those. Pass --keep-passwords to prevent that"
+_FILES_ADVICE = (
+    " by the backup's, since the target has not shared them and its files may be outdated. "
+    "To keep a password, first set it with `starling acl setuser`"
+)
 
 
 @dataclass
@@ -80,7 +84,7 @@ class Restore:
         say(f"Restored and verified {self._describe(keys)}.")
         if shared:  # It comes last, because it may change the password of the connections above.
             if self._options.keep_passwords:  # They may have been rotated while the keys were written.
-                shared = keeping_passwords(shared, self._target_users())
+                shared = self._keeping_passwords(shared)
             primary, access = self._patiently(self._target.primaries)[0].address, self._nodes.access
             with closing(Changes(primary, access, say)) as changes:
                 copy_entries(changes, shared, access, say)
@@ -104,6 +108,20 @@ class Restore:
     def _target_users(self) -> dict[str, str]:
         return parse_values(USER, self._patiently(lambda: self._target.primaries()[0].call("ACL", "LIST")))
 
+    def _keeping_passwords(self, shared: Entries) -> Entries:
+        """A rotation in a cluster with shared state leaves the files alone, so they may hold a password that
+        the backup's has replaced. There, only sharing a password or logging in with it confirms it.
+        """
+
+        def confirmed() -> set[str]:
+            access = self._nodes.access
+            with closing(Changes(self._target.primaries()[0].address, access, say)) as changes:
+                known = shared if changes.unshared else read_shared(changes.client, USER)
+            return {name for _, name in (*known, own_user(access))}
+
+        names = self._patiently(confirmed)
+        return keeping_passwords(shared, self._target_users(), names)
+
     def _warn_of_logins(self, shared: Entries) -> None:
         if not shared:
             return
@@ -114,9 +132,11 @@ class Restore:
                 raise AdminError(f"--keep-passwords needs ACL LIST: {error}") from error
             say(f"warning: the backup may replace the target's passwords, which cannot be read: {error}")
             return
-        if self._options.keep_passwords:
-            shared = keeping_passwords(shared, held)
-        for warning in login_warnings(shared, held, _KEEP_ADVICE):
+        keeps = self._options.keep_passwords
+        result = self._keeping_passwords(shared) if keeps else shared
+        if kept := [title(*key) for key in sorted(shared) if not are_equal(*key, (shared[key], result[key]))]:
+            say(f"These keep the target's login, which differs from the backup's: {', '.join(kept)}.")
+        for warning in login_warnings(result, held, _FILES_ADVICE if keeps else _KEEP_ADVICE):
             say(warning)
         if new := [
             title(*key) for key, rules in shared.items() if key[0] == USER and rules and key[1] not in held

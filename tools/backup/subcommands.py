@@ -98,7 +98,9 @@ def restore(
     ] = False,
     keep_passwords: Annotated[
         bool,
-        typer.Option("--keep-passwords", help="With --with-settings, keep the passwords of existing users."),
+        typer.Option(
+            "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
+        ),
     ] = False,
     yes: Yes = False,
     *,

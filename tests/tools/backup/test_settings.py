@@ -131,3 +131,21 @@ def test_a_restore_warns_of_retired_passwords_and_can_keep_the_current_ones(star
         assert "passwords of user app, user default" in before_writing
         assert "--keep-passwords" in before_writing
         assert valid("default") == ["A"]
+
+
+def test_a_password_that_only_the_targets_files_have_gives_way_to_the_backups(starling, tmp_path):
+    folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
+    with Cluster(tmp_path / "old", password="A", **options) as cluster:
+        for name in ("default", "app"):
+            cluster.primary().admin.call("CLUSTER", "SHARED", "ACL", "SETUSER", name, "on", ">A", "+get")
+        starling("backup", at(cluster.primary().port), folder, "-a", "A")
+    (users := tmp_path / "users.acl").write_text("user app on >B\nuser default on >B ~* &* +@all\n")
+    with Cluster(tmp_path / "new", password="B", aclfile=str(users), **options) as cluster:
+        where, admin = at(cluster.primary().port), cluster.primary().admin
+        output = starling("restore", where, folder, "-y", "--with-settings", "--keep-passwords", "-a", "B")
+        logins = [(name, password) for name in ("app", "default") for password in "AB"]
+        valid = [each for each in logins if admin.pipeline([("AUTH", *each)]) == [b"OK"]]
+    assert valid == [("app", "A"), ("default", "B")]
+    before_writing = output.partition("Restored and verified")[0]
+    assert "passwords of user app will be replaced by the backup's" in before_writing
+    assert "keep the target's login, which differs from the backup's: user default." in before_writing

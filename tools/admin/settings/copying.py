@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 
 from starling.tools.admin.client import Access, AdminError, info
 from starling.tools.admin.common.units import counted, first_few, show_bytes
@@ -27,14 +27,16 @@ def count_entries(keys: Iterable[tuple[str, str]]) -> str:
     return ", ".join(counted(kinds.count(kind), *_NOUNS[kind]) for kind in KINDS if kind in kinds)
 
 
-def keeping_passwords(entries: Entries, held: Mapping[str, str]) -> Entries:
-    """Returns the entries with the passwords of the target's `held` users, for those that need one. A user
-    that the target has turned off stays off, since its password may have leaked.
+def keeping_passwords(entries: Entries, held: Mapping[str, str], confirmed: Container[str]) -> Entries:
+    """Returns the entries with the passwords of those `held` users of the target that are `confirmed` to be
+    current. No user loses its need for a password, and one that is off stays off, since its password may
+    have leaked.
     """
     kept = dict(entries)
     for name, current in held.items():
         if (rules := entries.get((USER, name))) and not is_open(current):
-            rules = with_passwords(rules, passwords(current))
+            if name in confirmed or "nopass" in passwords(rules):
+                rules = with_passwords(rules, passwords(current))
             kept[USER, name] = rules if is_enabled(current) else re.sub(r"^on\b", "off", rules)
     return kept
 
@@ -50,15 +52,16 @@ def login_warnings(entries: Entries, held: Mapping[str, str], advice: str = "") 
             continue  # See _harm().
         if is_enabled(rules) != is_enabled(current):
             effect = "{} will be turned on" if is_enabled(rules) else "{} will no longer be able to log in"
-        elif not is_enabled(rules) or passwords(rules) == passwords(current):
-            continue
-        elif is_open(current):
-            effect = "{} will need a password"
-        else:
-            effect = "the target's current passwords of {} will be replaced" + advice
-        effects[effect].append(title(USER, name))
+            effects[effect].append(title(USER, name))
+        if rules and passwords(rules) != passwords(current):
+            if not is_open(current):
+                effects["the target's current passwords of {} will be replaced" + advice].append(
+                    title(USER, name)
+                )
+            elif is_enabled(rules):
+                effects["{} will need a password"].append(title(USER, name))
     for effect, names in effects.items():
-        yield "warning: " + effect.format(first_few(names, _NAMES_SHOWN))
+        yield "warning: " + effect.format(", ".join(names))
 
 
 def copy_entries(
