@@ -142,6 +142,18 @@ class FileDrift:
         """`starling call` and `starling status` refuse a plain server."""
         return all(each.values.get(DIRECTIVE, {}).get("cluster-enabled") != "no" for each in self.all_nodes)
 
+    @property
+    def overrides_requirepass(self) -> bool:
+        """Whether shared passwords replace the one in the files, which no save updates."""
+        return self.entry[:2] in ((USER, "default"), (DIRECTIVE, "requirepass")) and any(
+            each[:2] == (DIRECTIVE, "requirepass")
+            and each.shared
+            and each.configured
+            and each.source == "file"
+            for files in self.nodes.values()
+            for each in files.differences
+        )
+
     def _locally(self, command: str) -> str:
         if len(self.nodes) == len(self.all_nodes) and self._is_cluster:
             return f"starling call {self._first} {command}"
@@ -222,6 +234,8 @@ class FileDrift:
         if entry.source in ("flag", "variable"):
             return Remedy(f"To keep what is in force, change the {entry.source} for the next start")
         action = "To keep what is in force, edit the files to match"
+        if self.overrides_requirepass:
+            return Remedy(f"{action}, including requirepass or its password file, which no save updates")
         saving = f"{action}, or overwrite them, which drops all edits that are not applied"
         if entry.kind == USER and all(each.acl_file for each in files):
             return Remedy(saving, self._locally("ACL SAVE"))

@@ -160,6 +160,8 @@ def _finding(drift: FileDrift, *, in_full: bool) -> Finding:
         other += "" if entry.configured is None else f" (default: {configured})"
     where = some_nodes([*drift.nodes], in_full=in_full)
     text = f"{title(entry.kind, entry.name)} is {in_force} on {where}, but {other}"
+    if drift.overrides_requirepass:
+        text += ". After a start on empty disks, the files' password is valid, even if you have retired it"
     # The likelier intention comes first: that of an edit if there is one, and otherwise that of the command.
     remedies = (drift.apply(), drift.keep()) if entry.edited else (drift.keep(), drift.apply())
     is_access = controls_access(entry.kind, entry.name)

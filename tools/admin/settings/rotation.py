@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from starling.cluster.session.acl.user import hash_of
-from starling.tools.admin.client import AdminError, ServerError
+from starling.tools.admin.client import AdminError, Client, ServerError, show
 from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.state import DIRECTIVE, USER, NodeSettings, read_settings
-from starling.tools.admin.settings.values import printable
+from starling.tools.admin.settings.state import DIRECTIVE, USER, FileEntry, NodeSettings, read_settings
+from starling.tools.admin.settings.values import passwords, printable
 
 
 class Rotation:
@@ -19,6 +21,7 @@ class Rotation:
             # That node would return with a password that the others no longer send or accept.
             raise AdminError(f"without shared state, all nodes must be up: {changes.servers.lost[0]}")
         self._nodes = [*map(read_settings, changes.servers.clients if changes.unshared else [changes.client])]
+        self._clients = [changes.client]
 
     def add(self) -> None:
         """Makes the password valid beside the user's others."""
@@ -29,7 +32,7 @@ class Rotation:
             )
         self._changes.apply("ACL", "SETUSER", self._user, self._rule)
         # Until its file has the new password, CONFIG SET would detach masterauth from that file.
-        if not (self._changes.unshared and any(_directive(one, "masterauth-file") for one in self._nodes)):
+        if not self._has_masterauth_file:
             self._switch_replicas()
 
     def retire_others(self) -> None:
@@ -37,10 +40,30 @@ class Rotation:
         for node in self._nodes:
             if self._rule not in self._rules(node):
                 raise AdminError(f"{node.node} does not have this password; add it first, without --retire")
+        with suppress(AdminError):  # Connect now, since this step may retire the tool's own password.
+            self._clients = self._changes.servers.clients
         self._switch_replicas()
-        if self._user == "default" and any(_directive(node, "requirepass") for node in self._nodes):
+        if self._sets_requirepass:
             self._changes.apply("CONFIG", "SET", "requirepass", self._password)
         self._changes.apply("ACL", "SETUSER", self._user, "resetpass", self._rule)
+
+    def outdated_nodes(self) -> list[str]:
+        """Returns the nodes whose files give the user another password, after retire_others()."""
+
+        def is_outdated(entry: FileEntry) -> bool:
+            if entry[:2] == (DIRECTIVE, "requirepass"):
+                return self._user == "default" and bool(entry.configured)
+            return entry[:2] == (USER, self._user) and "#configured" in passwords(entry.configured)
+
+        return [show(each.address) for each in self._clients if any(map(is_outdated, _unapplied(each)))]
+
+    @property
+    def _sets_requirepass(self) -> bool:
+        return self._user == "default" and any(_directive(node, "requirepass") for node in self._nodes)
+
+    @property
+    def _has_masterauth_file(self) -> bool:
+        return any(_directive(node, "masterauth-file") for node in self._nodes)
 
     def _rules(self, node: NodeSettings) -> list[str]:
         for kind in (USER, DIRECTIVE) if self._changes.unshared else (USER,):
@@ -60,10 +83,26 @@ class Rotation:
         if len(users) > 1:
             raise AdminError("masteruser differs between the nodes; make it the same first")
         try:
-            self._changes.apply("CONFIG", "SET", "masterauth", self._password)
+            if self._changes.unshared or self._sets_requirepass or not self._has_masterauth_file:
+                self._changes.apply("CONFIG", "SET", "masterauth", self._password)
+            else:
+                self._follow_masterauth_files()
         except ServerError as error:
             if self._changes.unshared or error.code != "NOPERM":
                 raise
+
+    def _follow_masterauth_files(self) -> None:
+        """Updates the nodes whose file has changed. Sharing the password would store it in clear text."""
+        command = "CONFIG", "SET", "masterauth", self._password
+        for client in self._clients:
+            for entry in _unapplied(client):
+                if entry[:2] == (DIRECTIVE, "masterauth"):
+                    (self._changes.apply if entry.shared else client.call)(*command)
+
+
+def _unapplied(client: Client) -> list[FileEntry]:
+    files = read_settings(client).files
+    return [each for each in files.differences if each.source == "file"] if files else []
 
 
 def _directive(node: NodeSettings, name: str) -> str:

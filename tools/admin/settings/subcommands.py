@@ -308,6 +308,12 @@ def rotate_password(
         if retire:
             rotation.retire_others()
             changes.conclude(f"Retired the other passwords of the user {printable(name)}")
+            if outdated := rotation.outdated_nodes():
+                say(
+                    f"[WARNING] The files of {some_nodes(outdated)} still have another password, which is "
+                    "valid after a start on empty disks. Put the new one into their password, config or ACL "
+                    "file."
+                )
         else:
             rotation.add()
             changes.conclude(f"Added a password to the user {printable(name)}")

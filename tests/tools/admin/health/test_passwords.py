@@ -18,14 +18,15 @@ def with_password_file(starling, **settings):
 
 @pytest.fixture
 def rotate(tmp_path):
-    def run(tool, password, between=""):
+    def run(tool, password, between="", *, user="default", edits=True):
         (tmp_path / "new").write_text(password)
-        line = f"rotate-password {{}} --new-password-file {tmp_path}/new"
+        line = f"rotate-password {{}} {user} --new-password-file {tmp_path}/new"
         tool.run(line)
         if between:
             tool.run(between)
-        tool.cluster.edit("", password, "secret")
-        tool.run(f"{line} --retire")
+        if edits:
+            tool.cluster.edit("", password, "secret")
+        return tool.run(f"{line} --retire")
 
     return run
 
@@ -40,7 +41,7 @@ def valid_on_empty_disks(cluster):
 
 def test_a_rotation_leaves_no_finding_before_or_during_restarts(starling, rotate):
     tool = with_password_file(starling)
-    rotate(tool, "B")
+    assert "WARNING" not in rotate(tool, "B")
     assert tool.findings() == {}
     tool.cluster.restart_with(tool.cluster.hosts[1])
     assert tool.run("config diff {} --files").startswith("[OK]")
@@ -107,3 +108,27 @@ def test_the_remedy_for_another_user_does_not_load_a_retired_password(starling):
     tool.cluster.edit("user app ", "on >B", ACL)
     tool.follow(tool.findings()["files-differ"]["remedies"][1])
     assert (tool.cluster.valid(), tool.cluster.valid("app")) == (["C"] * 3, ["B"] * 3)
+
+
+@pytest.mark.parametrize("rule", ["on", "-keys"])
+def test_an_outdated_password_file_is_reported_before_and_after_a_save(starling, rotate, rule):
+    tool = with_password_file(starling, acl=[])
+    tool.run(f"acl setuser {{}} default {rule}")
+    for _ in range(2):
+        assert "[WARNING] The files of 10.0.0.1:7000, 10.0.0.2" in rotate(tool, "B", edits=False)
+        finding = tool.findings()["files-differ"]
+        assert "empty disks" in finding["text"]
+        assert not any(save in str(finding["remedies"]) for save in ("SAVE", "REWRITE"))
+        tool.run("call {} ACL SAVE")
+
+
+def test_a_rotation_keeps_the_password_of_masteruser_out_of_the_shared_state(starling, rotate):
+    lines = "masterauth-file secret", "user copier on >A +@all"
+    cluster = Configured(*lines, files={"secret": "A"}, masteruser="copier", masterauth="")
+    tool = Console(starling, cluster)
+    assert "empty disks" in rotate(tool, "in-clear", user="copier")
+    for host in cluster.hosts:
+        assert [name for name, data in host.disk.contents.items() if b"in-clear" in data] == ["secret"]
+        assert host.node.server.options.masterauth == "in-clear"
+    cluster.edit("user copier ", "on >in-clear +@all")
+    assert tool.findings() == {}
