@@ -24,7 +24,7 @@ alert hides when it sent its request.
 _CATCH_UP_MS: Final = 1000
 """How long the node may need to accept the connections and read the input of a stall."""
 _REFILL_MS: Final = 250
-"""Input that did not fit into the socket during a stall arrives this soon after it."""
+"""Input that did not fit into the socket during a stall begins to arrive this soon after it."""
 _RETRANSMIT_MAX_MS: Final = 120_000
 _KERNEL_TICK_MS: Final = 10
 
@@ -76,11 +76,14 @@ class Stalls:
         idle = link.idle_times()
         return idle is None or now_ms - max(idle.input_ms, idle.output_ms) <= self.ended_ms + _KERNEL_TICK_MS
 
+    def has_old_input(self, link: Link) -> bool:
+        """Dates a connection's first input after the stall. The rest of a large request comes much later."""
+        idle = link.idle_times()
+        return idle is None or self._now_ms() - idle.input_ms <= self._old_input_until_ms
+
     def is_timeout(self, link: Link) -> bool:
         """Judges a client whose input has ended, and that has had no reply since the stall."""
         now_ms, idle = self._now_ms(), link.idle_times()
-        if idle is not None and now_ms - idle.input_ms > self._old_input_until_ms:
-            return False
         if link.is_broken():
             return True
         is_long = now_ms < self._long_until_ms
@@ -110,7 +113,7 @@ class StallCheck:
         stalls = self._stalls
         if not self._has_ended and stalls.is_recent():
             if self._stall_ms != stalls.ended_ms:
-                self._stall_ms, self.is_unanswered = stalls.ended_ms, True
+                self._stall_ms, self.is_unanswered = stalls.ended_ms, stalls.has_old_input(self._link)
             if self.is_unanswered and self._link.is_closing():
                 self._has_ended = True
                 self.found_timeout = stalls.is_timeout(self._link)

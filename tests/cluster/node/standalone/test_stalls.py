@@ -58,6 +58,18 @@ def test_nor_does_one_that_tcp_retransmits_to_a_machine_that_was_suspended(port,
     assert overwrite_and_resume(port) == b"new"
 
 
+def test_nor_does_a_large_one_whose_rest_arrives_slowly(port):
+    client = port.connect()
+    port.entry.world.stall(2_000_000)
+    client.link.write(b"SET %b o" % port.key.encode())
+    port.cluster.run(2800)
+    port.entry.world.stall(5000)  # The rest and the end arrive in one segment.
+    client.link.write(b"ld\r\n")
+    client.close()
+    port.cluster.run(500)
+    assert port.admin.call("GET", port.key) is None
+
+
 def test_a_replaced_primary_passes_nothing_to_its_successor():
     port = Port("standalone")
     clients = [each.send("SET", port.key, "old") for each in clients_of_a_stalled_node(port)]
