@@ -110,14 +110,17 @@ class Restore:
 
     def _keeping_passwords(self, shared: Entries) -> Entries:
         """A rotation in a cluster with shared state leaves the files alone, so they may hold a password that
-        the backup's has replaced. There, only sharing a password or logging in with it confirms it.
+        the backup's has replaced. There, a password counts only if it is shared, is the tool's own, or is
+        in requirepass-file, which each rotation updates.
         """
 
         def confirmed() -> set[str]:
             access = self._nodes.access
             with closing(Changes(self._target.primaries()[0].address, access, say)) as changes:
                 known = shared if changes.unshared else read_shared(changes.client, USER)
-            return {name for _, name in (*known, own_user(access))}
+                path = changes.client.call("CONFIG", "GET", "requirepass-file")[1:]
+            from_file = {"default"} if any(path) else set()
+            return from_file | {name for _, name in (*known, own_user(access))}
 
         names = self._patiently(confirmed)
         return keeping_passwords(shared, self._target_users(), names)

@@ -133,7 +133,7 @@ def test_a_restore_warns_of_retired_passwords_and_can_keep_the_current_ones(star
         assert valid("default") == ["A"]
 
 
-def test_a_password_that_only_the_targets_files_have_gives_way_to_the_backups(starling, tmp_path):
+def test_a_password_that_only_the_targets_files_have_yields_to_the_backups(starling, tmp_path):
     folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
     with Cluster(tmp_path / "old", password="A", **options) as cluster:
         for name in ("default", "app"):
@@ -149,3 +149,27 @@ def test_a_password_that_only_the_targets_files_have_gives_way_to_the_backups(st
     before_writing = output.partition("Restored and verified")[0]
     assert "passwords of user app will be replaced by the backup's" in before_writing
     assert "keep the target's login, which differs from the backup's: user default." in before_writing
+
+
+def test_the_password_file_is_kept_for_an_admin_with_another_name(starling, tmp_path):
+    folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
+    with Cluster(tmp_path / "old", password="A", **options) as cluster:
+        cluster.primary().admin.call("CLUSTER", "SHARED", "ACL", "SETUSER", "default", ">A")
+        starling("backup", at(cluster.primary().port), folder, "-a", "A")
+    (secret := tmp_path / "password").write_text("B")
+    with Cluster(tmp_path / "new", password="B", requirepass_file=str(secret), **options) as cluster:
+        where, admin = at(cluster.primary().port), cluster.primary().admin
+        admin.call("CLUSTER", "SHARED", "ACL", "SETUSER", "admin", "on", ">C", "~*", "+@all")
+        starling(
+            "restore",
+            where,
+            folder,
+            "-y",
+            "--with-settings",
+            "--keep-passwords",
+            "--user",
+            "admin",
+            "-a",
+            "C",
+        )
+        assert [each for each in "AB" if admin.pipeline([("AUTH", each)]) == [b"OK"]] == ["B"]
