@@ -5,13 +5,14 @@ Hashes of the keys go to a temporary SQLite database, which spills to $TMPDIR an
 
 from __future__ import annotations
 
+import os
 import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from xxhash import xxh3_128_digest
 
-from starling.tools.admin.client import AdminError
+from starling.tools.backup.temporary import TemporarySpaceError
 
 _ROWS_PER_INSERT = 10_000
 
@@ -59,4 +60,10 @@ def _temporary_space() -> Iterator[None]:
     try:
         yield
     except sqlite3.Error as error:
-        raise AdminError(f"cannot use a temporary file to find duplicate keys: {error}") from error
+        raise TemporarySpaceError("the index that finds duplicate keys", _folder(), error) from error
+
+
+def _folder() -> str:
+    """SQLite has another order of preference than the tempfile module."""
+    folders = (os.environ.get("SQLITE_TMPDIR"), os.environ.get("TMPDIR"), "/var/tmp", "/usr/tmp", "/tmp")
+    return next((each for each in folders if each and os.access(each, os.W_OK | os.X_OK)), ".")

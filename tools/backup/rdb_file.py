@@ -8,7 +8,6 @@ import stat
 import tempfile
 import weakref
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import IO, BinaryIO, TypeAlias
@@ -22,6 +21,7 @@ from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRec
 from starling.protocol.rdb.footer import CHECKSUM_BYTES, CHECKSUM_SINCE
 from starling.tools.admin.client import AdminError
 from starling.tools.backup.large_key import LargeKey, encode_length, large_key_at
+from starling.tools.backup.temporary import discard, temporary_space
 from starling.tools.gzip_files import DamagedGzipError, is_gzipped, read_chunks
 
 _CHUNK_BYTES = 64 << 10
@@ -50,12 +50,13 @@ def _expand(path: Path, out: IO[bytes]) -> None:
         for chunk in read_chunks(path, 16 * _CHUNK_BYTES):
             if not out.tell():
                 _check_header(path, chunk)
-            out.write(chunk)
-        out.flush()
+            with temporary_space(f"the content of {path}"):
+                out.write(chunk)
+                out.flush()
     except DamagedGzipError as error:
         raise UnreadableFileError(path, str(error)) from error
     except OSError as error:
-        raise AdminError(f"cannot decompress {path} into {tempfile.gettempdir()}: {error}") from error
+        raise AdminError(f"cannot decompress {path}: {error}") from error
 
 
 class RdbFile:
@@ -79,8 +80,9 @@ class RdbFile:
         self._identity = _identity(status)
         self._expanded: IO[bytes] | None = None
         if is_gzipped(path):
-            self._expanded = tempfile.TemporaryFile()  # noqa: SIM115 - lives as long as this object
-            weakref.finalize(self, _discard, self._expanded)
+            with temporary_space(f"the content of {path}"):
+                self._expanded = tempfile.TemporaryFile()  # noqa: SIM115 - lives as long as this object
+            weakref.finalize(self, discard, self._expanded)
             _expand(path, self._expanded)
             self.size = self._expanded.tell()
 
@@ -160,11 +162,6 @@ class RdbFile:
                 reader.feed(start)
         if self.offset < self.size:
             raise CorruptPayload("bytes left over after the end")
-
-
-def _discard(file: IO[bytes]) -> None:
-    with suppress(OSError):  # On a full disk, closing fails to write the buffer again.
-        file.close()
 
 
 def _identity(status: os.stat_result) -> tuple[int, int, int]:

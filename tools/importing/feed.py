@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -12,7 +11,9 @@ from starling.cluster.engine.peer_commands import translate
 from starling.protocol.psync import CommandStream, PsyncError
 from starling.tools.admin.client import Access, Address, AdminError, UnreachableError, show
 from starling.tools.backup.snapshot import Position, SnapshotConnection
+from starling.tools.backup.temporary import TemporarySpaceError, discard, temporary_space
 from starling.tools.importing.source import SourceUnavailableError, is_unavailable
+from starling.tools.importing.spool import Spool
 
 _READ_BYTES = 128 << 10
 _WAIT_S = 0.05
@@ -36,8 +37,9 @@ class Feed:
         self.is_streaming = self.is_copied = False
         self._access, self._locate = access, locate
         self._connection = SnapshotConnection(address, access)
-        self._snapshot, self._spool = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115
-        self._read = self._written = self._database = self._received_offset = 0
+        with temporary_space("the source's snapshot"):
+            self._snapshot, self._spool = tempfile.TemporaryFile(), Spool()  # noqa: SIM115
+        self._database = self._read_offset = self._received_offset = 0
         self._parser = CommandStream()
         self._changed, self._is_closed, self._has_snapshot = Condition(), Event(), Event()
         self._thread = Thread(target=self._receive, daemon=True)
@@ -46,7 +48,7 @@ class Feed:
     def close(self) -> None:
         self._is_closed.set()
         self._thread.join()
-        self._snapshot.close()
+        discard(self._snapshot)
         self._spool.close()
 
     @property
@@ -93,20 +95,19 @@ class Feed:
     def _receive_snapshot(self) -> None:
         self._connection.prepare(diskless=True, with_stream=True)
         self.id, self.offset = self._connection.start(self._tick)
-        self._received_offset = self.offset
-        for chunk in self._connection.chunks(self._tick):
-            self.snapshot_bytes += self._snapshot.write(chunk)
-        self._snapshot.flush()
+        self._read_offset = self._received_offset = self.offset
+        with temporary_space("the source's snapshot"):
+            for chunk in self._connection.chunks(self._tick):
+                self.snapshot_bytes += self._snapshot.write(chunk)
+            self._snapshot.flush()
         self.is_streaming = True
         self._has_snapshot.set()
 
     def _receive_stream(self) -> None:
         for data in self._connection.stream(self._tick):
-            with self._changed:
+            with self._changed, temporary_space("the source's new writes"):
+                self._spool.append(data)
                 self._received_offset += len(data)
-                while data:
-                    size = os.pwrite(self._spool.fileno(), data, self._written)
-                    self._written, data = self._written + size, data[size:]
                 self._changed.notify()
 
     def _resume(self, locate: Callable[[], Address]) -> None:
@@ -146,12 +147,11 @@ class Feed:
 
     def _next_bytes(self, end: Position) -> bytes:
         with self._changed:
-            has_data = self._changed.wait_for(lambda: self._read < self._written, _WAIT_S)
+            has_data = self._changed.wait_for(lambda: self._spool.size, _WAIT_S)
+            if isinstance(self.error, TemporarySpaceError):
+                raise self.error
             if self.id != end.id or not (has_data or self.is_streaming):
                 raise SourceUnavailableError(str(self.error or f"the link to {show(self.address)} broke"))
-            read_offset = self._received_offset - (self._written - self._read)
-            data = os.pread(self._spool.fileno(), min(_READ_BYTES, end.offset - read_offset), self._read)
-            self._read += len(data)
-            if self._read == self._written:
-                self._read = self._written = self._spool.truncate(0)
+            data = self._spool.take(min(_READ_BYTES, end.offset - self._read_offset))
+            self._read_offset += len(data)
             return data
