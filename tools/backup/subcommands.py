@@ -159,6 +159,13 @@ ReplicateFrom = Annotated[
         show_default=False,
     ),
 ]
+RewriteConfig = Annotated[
+    bool,
+    typer.Option(
+        "--rewrite-config",
+        help="At the switch, run CONFIG REWRITE on the source even where that is not known to be safe.",
+    ),
+]
 SentinelPassword = Annotated[
     str | None,
     typer.Option(help="Password for the source's Sentinels. Defaults to its login.", show_default=False),
@@ -184,6 +191,7 @@ def import_(
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also copy the users and settings that differ.")
     ] = False,
+    rewrite_config: RewriteConfig = False,
     yes: Yes = False,
     *,
     access: Access,
@@ -199,7 +207,10 @@ def import_(
     from starling.tools.importing.target import ImportTarget
 
     run: Import | Move | None
-    source, run = Source(*other_server(origin, access), sentinel_password), None
+    source, run = (
+        Source(*other_server(origin, access), sentinel_password, forces_rewrite=rewrite_config),
+        None,
+    )
     upstream = parse_address(replicate_from) if replicate_from else None
     try:
         with (

@@ -8,9 +8,9 @@ from starling.cluster.commands.cluster.importing import COPYING
 from starling.tools.admin.client import AdminError, config, info, key_count, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted
-from starling.tools.admin.nodes.preflight import denials
 from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.importing.command_usage import usage_warnings
+from starling.tools.importing.permissions import source_denials
 from starling.tools.importing.source import require_none_denied
 from starling.tools.importing.source_shards import RULES, SourceShards
 from starling.tools.importing.target import ImportTarget
@@ -28,7 +28,8 @@ def check_access(source: SourceShards, target: ImportTarget) -> None:
     target.check_commands("CLUSTER MIGRATION")
     for address, _ in source.reachable("server"):
         with source.blamed():
-            require_none_denied(denials(source.clients[address], _SOURCE_COMMANDS), address, RULES)
+            denied = source_denials(source.clients[address], source.access.login, _SOURCE_COMMANDS)
+            require_none_denied(denied, address, RULES)
 
 
 def require_no_import(target: ImportTarget, limit: WriteLimit) -> None:

@@ -93,7 +93,9 @@ class Move:
             self._await_source(self._source.refresh)
             checks.check_access(self._source, self._target)
             shard_ids = [each.call("CLUSTER", "MYSHARDID") for each in self._target.primaries()]
-            self._limit = WriteLimit(self._source, shard_ids, self._options.database)
+            self._limit = WriteLimit(
+                self._source, shard_ids, self._options.database, forces_rewrite=self._entry.forces_rewrite
+            )
             self._prepare(confirm)
             self._target.despite_failovers(partial(self._attempt, confirm))
         if not self._options.rehearse:
@@ -116,7 +118,7 @@ class Move:
         if not (is_copied := checks.is_copied(target, limit)):
             self._await_source(source.libraries)
             checks.check_sides(source, target, limit, self._options.database)
-        limit.warn_of_missing_files()
+        limit.warn_of_unsaved_nodes()
         self._settings.compare(source.primary_clients[0], target.primaries()[0])
         held = sum(map(key_count, shards))
         discarding = f", discarding the {counted(held, 'key')} of an unfinished import" if held else ""
@@ -133,9 +135,6 @@ class Move:
                 confirm("The data is already imported. Copy these users and settings?")
         else:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
-        if not limit.try_saving() and not is_copied:
-            confirm("Continue anyway?")
-        if not is_copied:
             self._copy_users()
 
     def _copy_users(self) -> None:

@@ -27,6 +27,7 @@ from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.admin.settings.rewriting import rewrite_obstacle
 from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Shard
@@ -129,8 +130,8 @@ class Import:
             raise AdminError(f"{show(shard.primary)} is another host for the source. Pass --replicate-from")
         with source.blamed():
             source.sentinels.discover(source.client)
-        if not old.get("config_file"):
-            say("warning: the source has no config file, so it will accept writes again if it restarts")
+            if reason := rewrite_obstacle(source.client, is_forced=source.forces_rewrite):
+                say(f"warning: the source will accept writes again if it restarts: {reason}")
         if source.pause_denial is not None:
             say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
         self._settings.compare(source.client, primary)
@@ -162,9 +163,11 @@ class Import:
                     # Only now is it known whether the data fits into the source's maxmemory.
                     self._settings.copy_before_switch(writers.clients[0].address, DIRECTIVE)
                     with source.blamed():
-                        source.sentinels.disarm(source.client)
+                        source.sentinels.discover(source.client)
                     copy.catch_up(partial(self._drain, copy, writers))
                     writers.require_no_evictions()
+                    with source.blamed():  # The switch begins with this first change on the source's side.
+                        source.sentinels.disarm(source.client)
                 self._switch(copy, writers)
 
     @contextmanager
@@ -200,8 +203,7 @@ class Import:
     def _switch(self, copy: Copy, writers: Writers) -> None:
         source, primary, began_s = self._source, writers.clients[0], time.monotonic()
         try:
-            if source.pause_denial is None:
-                source.call("CLIENT", "PAUSE", PAUSE_MS, "WRITE")
+            source.pause(PAUSE_MS)
             self._drain(copy, writers)
             # With `replica-serve-stale-data no`, a fenced source does not list its libraries.
             with source.blamed():

@@ -19,14 +19,16 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.migration.retry import is_transient
-from starling.tools.admin.nodes.preflight import Denial, denials
+from starling.tools.admin.nodes.preflight import Denial
+from starling.tools.admin.settings.rewriting import save_config
 from starling.tools.admin.settings.servers import member_address
 from starling.tools.backup.snapshot import EXPORT_ADVICE
+from starling.tools.importing.permissions import source_denials
 from starling.tools.importing.sentinels import Sentinels
 
 RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "
-    "+function|list +pubsub|numsub +subscribe +acl|list"
+    "+function|list +pubsub|numsub +subscribe +acl|list +command|info"
 )
 _COMMANDS = ("REPLICAOF", "CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST", "PUBSUB NUMSUB")
 _SETTINGS = ("replica-read-only", "masteruser", "masterauth", "tls-replication")
@@ -79,7 +81,10 @@ def primary_of(fields: dict[str, str]) -> Address:
 class Source:
     """The old server. `is_fenced` is true while it is, or may be, a replica of the target."""
 
-    def __init__(self, address: Address, access: Access, sentinel_password: str | None) -> None:
+    def __init__(
+        self, address: Address, access: Access, sentinel_password: str | None, *, forces_rewrite: bool = False
+    ) -> None:
+        self.forces_rewrite = forces_rewrite
         self.access = access
         self.client = Client(address, access)
         self.sentinels = Sentinels(access, sentinel_password)
@@ -130,7 +135,7 @@ class Source:
 
     def check_commands(self) -> None:
         with self.blamed():
-            denied = denials(self.client, [*_COMMANDS, "CLIENT PAUSE"])
+            denied = source_denials(self.client, self.access.login, [*_COMMANDS, "CLIENT PAUSE"])
         if denied and denied[-1].command not in _COMMANDS:
             self.pause_denial = denied.pop()
         require_none_denied(denied, self.client.address, RULES)
@@ -141,6 +146,12 @@ class Source:
         if fields["master_replid"] != replication_id:
             raise AdminError("the source has restarted or failed over")
         return int(fields["master_repl_offset"])
+
+    def pause(self, duration_ms: int) -> None:
+        """Nothing depends on the pause, so a refusal that check_commands() could not see is ignored."""
+        if self.pause_denial is None:
+            with self.blamed(), suppress(ServerError):
+                self.client.call("CLIENT", "PAUSE", duration_ms, "WRITE")
 
     def fence(self, upstream: Address, access: Access) -> None:
         """Makes the server a read-only replica. The target lets it sync only once the import has ended."""
@@ -167,8 +178,9 @@ class Source:
 
     def save_role(self, report: Callable[[str], None]) -> None:
         """Writes the server's role to its config file, so that a restart keeps it."""
-        try:
-            self.client.call("CONFIG", "REWRITE")
-        except ServerError as error:
-            if self.is_fenced:
-                report(f"warning: the source will accept writes again if it restarts: {error.reply}")
+        if not (reason := save_config(self.client, is_forced=self.forces_rewrite)):
+            return
+        if self.is_fenced:
+            report(f"warning: the source will accept writes again if it restarts: {reason}")
+        else:
+            report("warning: if an earlier run has saved `replicaof` in the source's config file, remove it")

@@ -13,8 +13,9 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
-from starling.tools.admin.client import Address, AdminError, Client, ServerError, as_dict, show
+from starling.tools.admin.client import Address, AdminError, Client, as_dict, show
 from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.settings.rewriting import rewrite_obstacle, save_config
 from starling.tools.admin.settings.state import read_shared_status
 from starling.tools.importing.source import SourceUnavailableError
 from starling.tools.importing.source_shards import SourceShards
@@ -32,8 +33,15 @@ _SHARE_S = 30.0
 class WriteLimit:
     """`shard_ids` are those of the target. `may_be_closed` is true if any node may have our limit."""
 
-    def __init__(self, source: SourceShards, shard_ids: Sequence[bytes], database: int | None) -> None:
-        self._source = source
+    def __init__(
+        self,
+        source: SourceShards,
+        shard_ids: Sequence[bytes],
+        database: int | None,
+        *,
+        forces_rewrite: bool = False,
+    ) -> None:
+        self._source, self._forces_rewrite = source, forces_rewrite
         # Any shard's tag counts, because slots may have moved since the target was opened.
         self._tags = [1 + zlib.crc32(each + str(database).encode()) % _TAGS for each in shard_ids]
         self._unsaved: set[Address] = set()
@@ -91,20 +99,12 @@ class WriteLimit:
                 )
         return ""
 
-    def warn_of_missing_files(self) -> None:
-        for address, fields in () if self._is_shared else self._source.reachable("server"):
-            if not fields.get("config_file"):
-                self._cannot_save(address, "it has no config file")
-
-    def try_saving(self) -> bool:
-        """Only a CONFIG REWRITE shows whether a file is writable. Returns False if one is not."""
-        known = len(self._unsaved)
+    def warn_of_unsaved_nodes(self) -> None:
+        """Whether a file is writable shows only at the switch."""
         for address in () if self._is_shared else self.needed_nodes():
             with suppress(SourceUnavailableError), self._source.blamed():
-                [reply] = self._source.clients[address].pipeline([("CONFIG", "REWRITE")])
-                if isinstance(reply, ServerError) and reply.code != "BUSY":
-                    self._cannot_save(address, reply.reply)
-        return len(self._unsaved) == known
+                if reason := rewrite_obstacle(self._source.clients[address], is_forced=self._forces_rewrite):
+                    self._cannot_save(address, reason)
 
     def _cannot_save(self, address: Address, reason: str) -> None:
         if address not in self._unsaved:
@@ -148,7 +148,7 @@ class WriteLimit:
     def reopen_commands(self) -> list[str]:
         source = self._source
         addresses = [source.primary_clients[0].address] if source.is_cluster else source.node_ids
-        save = "" if self._is_shared else " --save"
+        save = "" if self._is_shared else " --rewrite-config" if self._forces_rewrite else " --save"
         return [f"starling config set {show(each)} {LIMIT} {self._reopened}{save}" for each in addresses]
 
     def _change(self, addresses: Iterable[Address], new_limit: Callable[[int], int]) -> None:
@@ -162,8 +162,12 @@ class WriteLimit:
                     self._await_shared(new_limit(limit))
                     return
                 client.call(*change)
-                if client.address not in self._unsaved:
-                    client.call("CONFIG", "REWRITE")
+                if not (reason := save_config(client, is_forced=self._forces_rewrite)):
+                    continue
+                if new_limit(limit) // _TAG_UNIT in self._tags:
+                    self._cannot_save(client.address, reason)
+                else:
+                    say(f"warning: if {show(client.address)} has `{LIMIT} {limit}` in its file, remove that")
 
     def _await_shared(self, limit: int) -> None:
         def missing() -> str:

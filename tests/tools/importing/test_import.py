@@ -125,7 +125,7 @@ def test_all_data_arrives_under_a_writer_and_goes_back(kind, launch, target, sta
     before("CLUSTER IMPORTAPPLY", write_more)
     before("CLUSTER IMPORT END", lambda: (twin.catch_up(old), twin.run("REPLICAOF NO ONE")))
     with writer(old.port) as times:
-        output = starling("import", old.address, target.address, "--yes")
+        output = starling("import", old.address, target.address, "--yes", "--rewrite-config")
     assert "warning" not in output
     primary = target.admin()
     assert int(primary.call("GET", "counter")) == len(times)

@@ -102,7 +102,7 @@ def test_a_cluster_moves_under_load_and_stays_closed(kind, launch, new, move, be
     old.run("SETRANGE large 900000 x")
     before(COPYING, lambda: [node.do("FUNCTION", "LOAD", LIBRARY) for node in old.primaries()])
     with application(old) as counters:
-        output = move(old)
+        output = move(old, *["--rewrite-config"] * (kind != REDIS_7_0))
     assert "warning" not in output
     assert_moved(old, new, counters)
     assert new.run(f"SET {FIRST} mine") == b"OK"

@@ -23,6 +23,7 @@ from starling.tools.admin.client import (
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.settings.rewriting import save_config
 from starling.tools.admin.settings.servers import Servers, member_address
 from starling.tools.admin.settings.state import (
     DIRECTIVE,
@@ -45,13 +46,21 @@ _VARYING_DEFAULTS = {*OTHER_DEFAULTS, "cluster-fast-failover", "cluster-sick-fai
 class Changes:
     """A series of changes. Its connections stay logged in when a change replaces the password.
 
-    With `saves`, a change that goes node by node is written to the nodes' files.
+    With `saves`, a change that goes node by node is written to the nodes' files, where rewriting.py
+    allows it. `forces_rewrite` writes it everywhere.
     """
 
     def __init__(
-        self, entry: Address, access: Access, report: Callable[[str], None], *, saves: bool = False
+        self,
+        entry: Address,
+        access: Access,
+        report: Callable[[str], None],
+        *,
+        saves: bool = False,
+        forces_rewrite: bool = False,
     ) -> None:
-        self._entry, self._access, self._report, self._saves = entry, access, report, saves
+        self._entry, self._access, self._report = entry, access, report
+        self._saves, self._forces_rewrite = saves or forces_rewrite, forces_rewrite
         self._opened = ExitStack()
         self._changed: set[Address] = set()
         self._warnings: dict[str, None] = {}
@@ -188,15 +197,16 @@ class Changes:
 
     def _save(self, clients: Sequence[Client], command: Sequence[str]) -> None:
         if not self._saves:
-            self._warn("A restart loses the change, unless you save it (--save, CONFIG REWRITE or ACL SAVE)")
+            self._warn("A restart loses the change, unless you save it (--save)")
             return
         changes_users = command[0] == "ACL" or "requirepass" in map(canonical_name, command[2::2])
         for client in clients:
             try:
                 if has_acl_file := changes_users and config(client, "aclfile"):
                     client.call("ACL", "SAVE")
-                if command[0] == "CONFIG" or not has_acl_file:
-                    client.call("CONFIG", "REWRITE")
+                needs_rewrite = command[0] == "CONFIG" or not has_acl_file
+                if needs_rewrite and (reason := save_config(client, is_forced=self._forces_rewrite)):
+                    self._warn(f"Not saved, so a restart loses the change: {show(client.address)}: {reason}")
             except AdminError as error:
                 self._warn(f"Not saved, so a restart loses the change: {error}")
 

@@ -54,16 +54,22 @@ app.add_typer(acl, name="acl")
 app.add_typer(function, name="function")
 
 Save = Annotated[
-    bool, typer.Option("--save", help="Without shared state, also run CONFIG REWRITE or ACL SAVE.")
+    bool,
+    typer.Option("--save", help="Without shared state, also run ACL SAVE, or CONFIG REWRITE if it is safe."),
+]
+RewriteConfig = Annotated[
+    bool, typer.Option("--rewrite-config", help="Save even where CONFIG REWRITE is not known to be safe.")
 ]
 
 
-def _session(where: str, access: Access, *, save: bool = False) -> closing[Changes]:
-    return closing(Changes(parse_address(where), access, say, saves=save))
+def _session(where: str, access: Access, *, save: bool = False, force: bool = False) -> closing[Changes]:
+    return closing(Changes(parse_address(where), access, say, saves=save, forces_rewrite=force))
 
 
-def _change(where: str, access: Access, save: bool, command: Iterable[str], done: str) -> None:
-    with _session(where, access, save=save) as changes:
+def _change(
+    where: str, access: Access, command: Iterable[str], done: str, *, save: bool, force: bool
+) -> None:
+    with _session(where, access, save=save, force=force) as changes:
         changes.apply(*command)
         changes.check_replica_login()
         changes.conclude(printable(done))
@@ -75,13 +81,21 @@ def config_set(
     where: EntryNode,
     pairs: Annotated[list[str], typer.Argument(metavar="NAME VALUE...", help="As for CONFIG SET.")],
     save: Save = False,
+    rewrite_config: RewriteConfig = False,
     *,
     access: Access,
 ) -> None:
     """Set directives."""
     if len(pairs) % 2:
         raise typer.BadParameter("each directive needs one value; quote a value that has spaces")
-    _change(where, access, save, ("CONFIG", "SET", *pairs), f"Set {', '.join(pairs[::2])}")
+    _change(
+        where,
+        access,
+        ("CONFIG", "SET", *pairs),
+        f"Set {', '.join(pairs[::2])}",
+        save=save,
+        force=rewrite_config,
+    )
 
 
 @config.command("unset")
@@ -90,11 +104,12 @@ def config_unset(
     where: EntryNode,
     names: Annotated[list[str], typer.Argument(metavar="NAME...", help="The directives.")],
     save: Save = False,
+    rewrite_config: RewriteConfig = False,
     *,
     access: Access,
 ) -> None:
     """Return each node to its own value or, without shared state, to the default."""
-    with _session(where, access, save=save) as changes:
+    with _session(where, access, save=save, force=rewrite_config) as changes:
         servers = changes.servers  # Logs in while the password is still valid.
         changes.apply("CONFIG", "UNSET", *names)
         changes.check_replica_login()
@@ -203,11 +218,14 @@ def acl_setuser(
     where: EntryNode,
     args: Annotated[list[str], typer.Argument(metavar="NAME [RULE]...", help="As for ACL SETUSER.")],
     save: Save = False,
+    rewrite_config: RewriteConfig = False,
     *,
     access: Access,
 ) -> None:
     """Create or change a user."""
-    _change(where, access, save, ("ACL", "SETUSER", *args), f"Set the user {args[0]}")
+    _change(
+        where, access, ("ACL", "SETUSER", *args), f"Set the user {args[0]}", save=save, force=rewrite_config
+    )
 
 
 @acl.command("deluser")
@@ -216,11 +234,12 @@ def acl_deluser(
     where: EntryNode,
     names: Annotated[list[str], typer.Argument(metavar="NAME...", help="The users.")],
     save: Save = False,
+    rewrite_config: RewriteConfig = False,
     *,
     access: Access,
 ) -> None:
     """Delete users, and close their connections."""
-    with _session(where, access, save=save) as changes:
+    with _session(where, access, save=save, force=rewrite_config) as changes:
         count = changes.apply("ACL", "DELUSER", *names)
         changes.check_replica_login()
         changes.conclude(f"Deleted {counted(count, 'user')}")
@@ -298,12 +317,13 @@ def rotate_password(
     retire: Annotated[
         bool, typer.Option("--retire", help="Remove all other passwords, once clients use the new one.")
     ] = False,
+    rewrite_config: RewriteConfig = False,
     *,
     access: Access,
 ) -> None:
     """Add a new password beside the old one, and later retire the old one."""
     password = _new_password(file)
-    with _session(where, access, save=True) as changes:
+    with _session(where, access, save=True, force=rewrite_config) as changes:
         rotation = Rotation(changes, name, password)
         if retire:
             rotation.retire_others()

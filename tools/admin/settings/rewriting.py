@@ -1,0 +1,63 @@
+"""Decides whether a server still starts after CONFIG REWRITE, and sends that command only then.
+
+A rewrite copies all modules and users into the main config file. If a flag or an included file has them too,
+the server refuses to start. Redis and Valkey reveal neither, so their rewrite must have nothing to copy.
+"""
+
+from __future__ import annotations
+
+import re
+
+from starling.tools.admin.client import Client, ServerError, config, info
+from starling.tools.admin.settings.state import read_settings
+
+_BUILT_IN_MODULES = {"vectorset", "lua"}
+
+
+def rewrite_obstacle(client: Client, *, is_forced: bool = False) -> str:
+    """Says why the config file must stay as it is, or returns "". It sends only read commands."""
+    try:
+        server = info(client, "server")
+        if not server.get("config_file"):
+            return "it has no config file"
+        copied = "" if is_forced else _copied_lines(client, server)
+    except ServerError as error:
+        if error.code != "NOPERM":
+            raise
+        copied = "" if is_forced else "modules or users"
+    return copied and (
+        f"after CONFIG REWRITE it would not start if a flag or an included file has its {copied}; "
+        "if none does, pass --rewrite-config"
+    )
+
+
+def save_config(client: Client, *, is_forced: bool = False) -> str:
+    """Rewrites the config file unless there is an obstacle. Returns why it is not saved, or ""."""
+    try:
+        if not (obstacle := rewrite_obstacle(client, is_forced=is_forced)):
+            client.call("CONFIG", "REWRITE")
+    except ServerError as error:
+        if error.code == "BUSY":
+            raise
+        return error.reply
+    return obstacle
+
+
+def _copied_lines(client: Client, server: dict[str, str]) -> str:
+    """Names what a rewrite may define for a second time."""
+    if "starling_version" in server:
+        files = read_settings(client).files
+        return "users" if files and files.has_includes and not files.acl_file else ""
+    version = tuple(map(int, server["redis_version"].split(".")[:2]))
+    if version < (7, 0):
+        return ""  # It does not write modules, and accepts a user twice.
+    if {*re.findall(r"module:name=([^,]+)", client.text("INFO", "modules"))} - _BUILT_IN_MODULES:
+        return "modules or users"
+    if config(client, "aclfile"):
+        return ""
+    if version == (7, 0):
+        # Here the default user gets this flag from a `user` line. In later versions it always has it.
+        default, *others = client.call("ACL", "LIST")
+        if not others and b"sanitize-payload" not in default:
+            return ""
+    return "users"
