@@ -12,6 +12,7 @@ from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile, Unsupported
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField, FilePart, KeyRecord
 from starling.protocol.rdb.footer import CHECKSUM_SINCE
+from starling.protocol.rdb.versions import is_known
 from starling.tools.gzip_files import DamagedGzipError, read_chunks
 
 Report = Callable[[str], None]
@@ -50,7 +51,7 @@ def check_rdb(path: Path, now_ms: int, report: Report, *, allow_trailing_data: b
         if found.unsupported <= UNSUPPORTED_SHOWN_MAX:
             report(f"[offset {refusal.offset}] {refusal.reason}")
 
-    reader = FileReader(on_unsupported=note_unsupported, keeps_importing=True)
+    reader = FileReader(relaxed=True, on_unsupported=note_unsupported, keeps_importing=True)
     report(f"[offset 0] Checking RDB file {path}")
     try:
         with closing(read_chunks(path, PART_BYTES)) as chunks:
@@ -69,6 +70,8 @@ def check_rdb(path: Path, now_ms: int, report: Report, *, allow_trailing_data: b
     except CorruptFile as error:
         found.error = error
     _conclude(found, report)
+    if not is_known(reader.version):
+        report(f"[info] RDB version {reader.version} is unknown: loading needs `rdb-version-check relaxed`")
     for name in reader.skipped_modules:
         report(f"[info] module data of type {name} belongs to no key, and is skipped on loading")
     if reader.importing_slots:

@@ -44,9 +44,9 @@ class Formats:
 
     def loaded(self, version: int, aux: Mapping[bytes, bytes]) -> None:
         """Notes where the data came from, given the version and auxiliary fields of a loaded RDB file."""
-        if version == versions.VALKEY_9 and b"valkey-ver" in aux:
-            version = max(version, versions.of_valkey(aux[b"valkey-ver"]))
-        elif version == versions.REDIS_8_10:
+        if version >= versions.VALKEY_9:
+            version = max(versions.VALKEY_9, versions.of_valkey(aux.get(b"valkey-ver", b"")))
+        elif version > versions.REDIS_8_8:
             version = versions.REDIS_8_8
         recorded = aux.get(ORIGIN_FIELD, b"%d" % version)
         self.origin = next((each for each in _ORIGINS if b"%d" % each == recorded), versions.REDIS_7_0)

@@ -304,6 +304,11 @@ class Server:
         self.tracking = TrackingTable(self.sessions)
 
     @property
+    def accepts_unknown_rdb(self) -> bool:
+        """Whether to try loading files and DUMP payloads of unknown RDB versions."""
+        return self.options.rdb_version_check == "relaxed"
+
+    @property
     def verifies_checksums(self) -> bool:
         """Whether to verify the checksum at the end of an RDB file."""
         return self.options.rdbchecksum and not self.faults.skips_checksums

@@ -389,6 +389,9 @@ class Directives:
     """The server whose encodings are used in RDB files, AOF base files and DUMP payloads. `auto` uses Redis
     7.0's, except that data which came from a newer server is saved so that this server can load it again.
     `valkey-9` is for Valkey 9.1 and later."""
+    rdb_version_check = Choice("strict", "strict relaxed")
+    """`relaxed` tries to load files, full syncs and DUMP payloads of RDB versions that Starling does not
+    know. An unknown type or opcode is still refused."""
     sanitize_dump_payload = Choice("no", "no yes clients")
     dbfilename = FileName(
         "dump.rdb", check=_file_name("dbfilename", "filename", may_be_empty=True), protected=True

@@ -68,7 +68,6 @@ class NewerDirectives:
     min_string_size_avoid_copy_reply = Integer(16384, hidden=True)
     min_string_size_avoid_copy_reply_threaded = Integer(65536, hidden=True)
     mptcp = Boolean(default=False, immutable=True)
-    rdb_version_check = Choice("strict", "strict relaxed")
     rdma_bind = TextList(shared=False)
     rdma_completion_vector = Integer(-1, -1, 1024, immutable=True)
     rdma_port = Integer(0, 0, 65535, shared=False)

@@ -51,7 +51,6 @@ _REASONS: Final = {
     "dual-channel-replication-enabled",
     "A corrupt AOF always stops the start. Repair it with `starling check-aof --fix`.": ""
     "aof-load-corrupt-tail-max-size",
-    "An RDB version that Starling does not know is always refused.": "rdb-version-check",
     "SCAN and RANDOMKEY always delete the expired keys that they find.": "lazyexpire-nested-arbitrary-keys",
     "Starling has no arrays or vector sets.": "array-slice-size array-sparse-kmax array-sparse-kmin "
     "vset-force-single-threaded-execution",

@@ -31,7 +31,7 @@ cdef int _direct_type(object value, int version) except -2
 cdef bint _is_ambiguous_listpack(Packed value) except -1
 cdef _write_value(Writer writer, object value, int kind)
 @cython.locals(source=Source, kind=int)
-cpdef object restore(bytes payload, object limits=*, bint checksum=*, bint repairs=*)
+cpdef object restore(bytes payload, object limits=*, bint checksum=*, bint repairs=*, bint relaxed=*)
 cpdef object _read_directly(object limits, Source source, int kind)
 @cython.locals(kind=int, in_steps=bint)
 cdef object _write_entry(Writer writer, bytes key, KeyEntry entry, object uses)

@@ -167,15 +167,19 @@ def databases_need(databases: Sequence[Keyspace], version: int) -> bool:
 
 
 def restore(
-    payload: bytes, limits: Limits = DEFAULT_LIMITS, checksum: bool = True, repairs: bool = False
+    payload: bytes,
+    limits: Limits = DEFAULT_LIMITS,
+    checksum: bool = True,
+    repairs: bool = False,
+    relaxed: bool = False,
 ) -> Value:
     """Returns the value that a DUMP payload encodes.
 
     Raises BadFooter for a wrong version or checksum, and another CorruptPayload for invalid content.
     `repairs` accepts a damaged stream if all its entries can be kept, as loading a file does. That is for
-    data which another node already holds.
+    data which another node already holds. `relaxed` accepts unknown RDB versions.
     """
-    source = open_payload(payload, checksum)
+    source = open_payload(payload, checksum, relaxed)
     kind = source.byte()
     if kind == _STRING:
         return source.string()
@@ -239,7 +243,7 @@ class Loader:
 
     Call feed() with each chunk and then iterate steps(). Call end() after the last chunk. `is_done` becomes
     True once the file has ended correctly. `libraries` collects the source code of the file's function
-    libraries. `checksum` is the rdbchecksum setting.
+    libraries. `checksum` is the rdbchecksum setting, and `relaxed` accepts unknown RDB versions.
 
     Keys that expire before `alive_at_ms` (unix time) are skipped, and appended to `expired` as (database
     index, key). A replica passes 0, because it must keep expired keys until its primary sends DEL. The
@@ -257,6 +261,7 @@ class Loader:
         limits: Limits = DEFAULT_LIMITS,
         alive_at_ms: int = 0,
         checksum: bool = True,
+        relaxed: bool = False,
     ) -> None:
         self.aux: dict[bytes, bytes] = {}
         self.libraries: list[bytes] = []
@@ -269,6 +274,7 @@ class Loader:
         self._reader = FileReader(
             len(databases),
             checksum=checksum,
+            relaxed=relaxed,
             keeps_importing=not alive_at_ms,
             read_value=partial(_read_directly, limits),
             read_large=partial(read_large, limits),

@@ -40,7 +40,11 @@ HASH_TEMPLATE_ARRAY: Final = 31
 HASH_TEMPLATE_ARRAY_REF: Final = 32
 GCRA: Final = 33
 VALKEY_HASH_2: Final = 22
+VALKEY_PATH_HASH: Final = 23
 
+TEMPLATE_HASHES: Final = frozenset(
+    (HASH_TEMPLATE_LISTPACK, HASH_TEMPLATE_LISTPACK_REF, HASH_TEMPLATE_ARRAY, HASH_TEMPLATE_ARRAY_REF)
+)
 STREAMS: Final = frozenset(
     (STREAM_LISTPACKS, STREAM_LISTPACKS_2, STREAM_LISTPACKS_3, STREAM_LISTPACKS_4, STREAM_LISTPACKS_5)
 )
@@ -50,6 +54,9 @@ ENTERPRISE_HINTS: Final = frozenset((107, 121))
 
 Source: https://github.com/redis/librdb/blob/main/src/lib/defines.h
 """
+
+OPCODE_MIN: Final = 0x80
+"""Types are numbered upwards from 0 and opcodes downwards from 255, which tells unknown ones apart."""
 
 HASH_TEMPLATE: Final = 0xF2
 KEY_META: Final = 0xF3

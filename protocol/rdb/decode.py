@@ -29,6 +29,7 @@ from starling.protocol.rdb.records import (
 )
 from starling.protocol.rdb.source import Source, open_payload
 from starling.protocol.rdb.streams import attach_producers, read_stream
+from starling.protocol.rdb.templates import Templates, read_template_hash
 
 _U64: Final = Struct("<Q")
 
@@ -78,11 +79,13 @@ def is_empty(record: Record) -> bool:
             return not members
 
 
-def read_record(source: Source, kind: int) -> Record:
+def read_record(source: Source, kind: int, templates: Templates | None = None) -> Record:
     """Reads a value of the RDB type `kind`. Raises UnsupportedType or another CorruptPayload."""
     reader = (_VALKEY_READERS if source.version >= versions.VALKEY_9 else _REDIS_READERS).get(kind)
     if reader is not None:
         return reader(source)
+    if kind in codes.TEMPLATE_HASHES and versions.has_templates(source.version):
+        return read_template_hash(source, kind, templates or {})
     if foreign.is_foreign(kind, source.version):
         raise UnsupportedType(foreign.skip_value(source, kind))
     if name := foreign.new_type_name(kind, source.version):

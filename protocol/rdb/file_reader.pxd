@@ -3,12 +3,12 @@ cimport cython
 from starling.protocol.rdb.source cimport Source
 from starling.protocol.rdb.file_records cimport KeyRecord
 
-cdef int _STRING, _EXPIRE_MS, _IDLE, _FREQUENCY
+cdef int _STRING, _EXPIRE_MS, _IDLE, _FREQUENCY, _LAST_COMMON
 
 
 cdef class FileReader:
     cdef public bint is_done, has_checksum
-    cdef bint _checksum, _is_last, _skips_values, _keeps_importing, _is_next_large
+    cdef bint _checksum, _relaxed, _is_last, _skips_values, _keeps_importing, _is_next_large
     cdef Source _source
     cdef list _chunks
     cdef long long _databases, _base, _mark, _unjoined_bytes, _wanted_bytes

@@ -30,6 +30,7 @@ from starling.protocol.rdb.partial_reads import Reading, can_be_large, skip_larg
 from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.streams import attach_producers
+from starling.protocol.rdb.templates import Templates, read_template
 
 BUFFERED_BYTES_MAX = 500_000
 """A value that is still incomplete after this many bytes is read as it arrives, which is slower."""
@@ -37,6 +38,7 @@ BUFFERED_BYTES_MAX = 500_000
 _U64: Final = Struct("<Q")
 _CHECKSUM_SINCE: Final = 5
 _STRING, _EXPIRE_MS, _IDLE, _FREQUENCY = codes.STRING, codes.EXPIRE_MS, codes.IDLE, codes.FREQUENCY
+_LAST_COMMON = codes.STREAM_LISTPACKS_3
 """C constants in the compiled build."""
 _MODULES_MAX: Final = 64
 _MIGRATION_FIELD: Final = b"cluster-asm-task"
@@ -52,11 +54,11 @@ class FileReader:
     `checksum` False the final CRC is not verified, as with `rdbchecksum no`. `version` is the RDB version,
     or 0 before the header has arrived. `database` is the index of the currently selected database.
     `pending_producers` is the idempotency state of the stream that comes next, if any (see producers.py).
+    `template_sizes` has the hash templates so far. `relaxed` accepts unknown versions.
 
     A key whose type Starling cannot hold raises UnsupportedKey. If `on_unsupported` is given, it receives
-    that error instead, and the key is skipped if its layout is known. For that, `template_sizes` has the
-    number of fields of each hash template. Module data that belongs to no key is always skipped, and its type
-    names are collected in `skipped_modules`.
+    that error instead, and the key is skipped if its layout is known. Module data that belongs to no key is
+    always skipped, and its type names are collected in `skipped_modules`.
 
     `importing_slots` lists the slots that an atomic slot migration was still importing. The keys in them are
     incomplete copies of another shard's keys, and are skipped unless `keeps_importing` is set.
@@ -74,6 +76,7 @@ class FileReader:
         databases: int = 2**31,
         *,
         checksum: bool = True,
+        relaxed: bool = False,
         on_unsupported: Callable[[UnsupportedKey], None] | None = None,
         keeps_importing: bool = False,
         skips_values: bool = False,
@@ -84,7 +87,7 @@ class FileReader:
         self.version = 0
         self.skipped_modules: list[str] = []
         self.importing_slots: set[int] = set()
-        self.template_sizes: dict[int, int] = {}
+        self.template_sizes: Templates = {}
         self._on_unsupported = on_unsupported
         self._keeps_importing = keeps_importing
         self._skips_values = skips_values
@@ -93,6 +96,7 @@ class FileReader:
         self._large: tuple[KeyRecord, Reading[Any]] | None = None
         self._is_next_large = False
         self._checksum = checksum
+        self._relaxed = relaxed
         self._databases = databases
         self.database = 0
         self._source = Source(b"", 0, 0)
@@ -196,7 +200,7 @@ class FileReader:
             raise UnexpectedEnd
         if len(start) == versions.HEADER_BYTES and versions.may_be_header(start):
             self._mark = len(start.rstrip(b"0123456789"))
-        self.version = source.version = versions.parse_header(start)
+        self.version = source.version = versions.parse_header(start, relaxed=self._relaxed)
         source.position = versions.HEADER_BYTES
 
     def _next(self, source: Source) -> FilePart | None:
@@ -229,15 +233,14 @@ class FileReader:
                 return self._other(code, source)
             elif code in codes.ENTERPRISE_HINTS:
                 source.length()
-            elif self.version == versions.REDIS_8_10 and foreign.new_type_name(code, self.version):
-                self._refuse_new_type(source, code)
-                return None
+            elif code > _LAST_COMMON and foreign.new_type_name(code, self.version):
+                raise self._unknown(source, code)
             elif metadata or (code in _FOREIGN and foreign.is_foreign(code, self.version)):
                 self._refuse(source, code, metadata)
                 return None
             elif self._skips_values:
                 source.skip_string()
-                _skip_value(source, code)
+                _skip_value(source, code, self.template_sizes)
                 return None
             else:
                 key, record = source.string(), self._value(source, code)
@@ -260,7 +263,7 @@ class FileReader:
             value = self._read_value(source, kind)
             if value is not None:
                 return value if len(value) or kind in codes.STREAMS else None
-        record = read_record(source, kind)
+        record = read_record(source, kind, self.template_sizes)
         if self.pending_producers and isinstance(record, StreamRecord):
             attach_producers(record, self.pending_producers)
         self.pending_producers = b""
@@ -272,25 +275,20 @@ class FileReader:
         if foreign.is_foreign(kind, self.version):
             name = foreign.skip_value(source, kind)
         else:
-            _skip_value(source, kind)
+            _skip_value(source, kind, self.template_sizes)
         refusal = UnsupportedKey(self._base + self._mark, self.database, key, name)
         if self._on_unsupported is None:
             raise refusal
         self._on_unsupported(refusal)
 
-    def _refuse_new_type(self, source: Source, kind: int) -> None:
-        """Like _refuse(), for a type of Redis 8.10. Reading ends at a value that cannot be skipped."""
-        name = foreign.new_type_name(kind, self.version)
-        refusal = UnsupportedKey(self._base + self._mark, self.database, source.string(), name)
-        if self._on_unsupported is None:
-            raise refusal
-        try:
-            foreign.skip_template_hash(source, kind, self.template_sizes)
-        except CorruptPayload as error:
-            if isinstance(error, UnexpectedEnd) and (self._chunks or not self._is_last):
-                raise
-            raise refusal from None
-        self._on_unsupported(refusal)
+    def _unknown(self, source: Source, code: int) -> Exception:
+        """Returns the error for a type or opcode that cannot be skipped, because its layout is unknown."""
+        if code < codes.OPCODE_MIN:
+            name = foreign.new_type_name(code, self.version)
+            return UnsupportedKey(self._base + self._mark, self.database, source.string(), name)
+        if versions.is_known(self.version):
+            return CorruptPayload(f"unknown opcode {code}")
+        return UnsupportedPayload(f"Unsupported: opcode {code} of RDB version {self.version}")
 
     def _other(self, code: int, source: Source) -> FilePart | None:
         match code:
@@ -320,8 +318,8 @@ class FileReader:
                     source.length()
             case codes.VALKEY_SLOT_IMPORT if self.version >= versions.VALKEY_9:
                 self._read_slot_import(source)
-            case codes.HASH_TEMPLATE if self.version == versions.REDIS_8_10:
-                self.template_sizes.update([foreign.skip_template(source)])
+            case codes.HASH_TEMPLATE if versions.has_templates(self.version):
+                read_template(source, self.template_sizes)
             case codes.MODULE_AUX:
                 name = foreign.skip_module_aux(source)
                 if name not in self.skipped_modules and len(self.skipped_modules) < _MODULES_MAX:
@@ -329,7 +327,7 @@ class FileReader:
             case codes.FUNCTION_PRE_GA:
                 raise UnsupportedPayload("Unsupported: pre-release functions")
             case _:
-                raise CorruptPayload(f"unknown opcode {code}")
+                raise self._unknown(source, code)
         return None
 
     def _read_slot_import(self, source: Source) -> None:
@@ -358,7 +356,7 @@ class FileReader:
         self.is_done = True
 
 
-def _skip_value(source: Source, kind: int) -> None:
+def _skip_value(source: Source, kind: int, templates: Templates) -> None:
     """Skips a value. The common types are not decoded."""
     if kind in _ONE_STRING:
         source.skip_string()
@@ -374,7 +372,7 @@ def _skip_value(source: Source, kind: int) -> None:
             source.length()
             source.skip_string()
     else:
-        read_record(source, kind)
+        read_record(source, kind, templates)
 
 
 _ONE_STRING: Final = frozenset(

@@ -19,10 +19,12 @@ CHECKSUM_SINCE: Final = 5
 class FooterCheck:
     """Verifies an RDB file's header and footer. Pass all its bytes to feed(), then call error().
 
-    With `checksum` False the CRC is not verified, as with `rdbchecksum no`.
+    With `checksum` False the CRC is not verified, as with `rdbchecksum no`. `relaxed` accepts unknown
+    versions.
     """
 
-    def __init__(self, *, checksum: bool = True) -> None:
+    def __init__(self, *, checksum: bool = True, relaxed: bool = False) -> None:
+        self._relaxed = relaxed
         self._checksum = checksum
         self._head = b""
         self._tail = b""
@@ -42,7 +44,7 @@ class FooterCheck:
     def error(self) -> str:
         """Returns the reason why the file is invalid, or "" if it is valid. Call it after the last chunk."""
         try:
-            version = parse_header(self._head)
+            version = parse_header(self._head, relaxed=self._relaxed)
         except CorruptPayload as error:
             return str(error)
         if version < CHECKSUM_SINCE:

@@ -1,11 +1,10 @@
-"""Names and skips the RDB contents that Starling cannot hold: module data, arrays and template hashes.
+"""Names and skips the RDB contents that Starling cannot hold: module data, arrays and newer types.
 
 Module data describes its own layout, so it can be skipped without the module.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
@@ -24,34 +23,18 @@ _ARRAY_STRINGS: Final = (0, 3)
 def is_foreign(kind: int, version: int) -> bool:
     """Whether `kind` is a valid type, in this RDB version, that Starling cannot hold."""
     if kind == codes.ARRAY:
-        return versions.REDIS_8_8 <= version <= versions.REDIS_8_10
+        return versions.REDIS_8_8 <= version < versions.VALKEY_9
     return kind == codes.MODULE_2
 
 
 def new_type_name(kind: int, version: int) -> str:
-    """Returns the name of a type that Redis 8.10 has added or may have added, or "" for any other."""
-    if version != versions.REDIS_8_10 or kind <= codes.ARRAY:
-        return ""
-    return "template hash" if kind < codes.GCRA else "GCRA" if kind == codes.GCRA else f"{kind} (unknown)"
-
-
-def skip_template(source: Source) -> tuple[int, int]:
-    """Skips the field names that template hashes share. Returns the template's id and number of fields."""
-    id_, count = source.length(), source.length()
-    for _ in range(count):
-        source.string()
-    return id_, count
-
-
-def skip_template_hash(source: Source, kind: int, template_sizes: Mapping[int, int]) -> None:
-    """Skips a template hash of an RDB file. Raises CorruptPayload for any other value."""
-    if kind == codes.HASH_TEMPLATE_LISTPACK_REF:
-        source.string()
-    elif kind == codes.HASH_TEMPLATE_ARRAY_REF and (count := template_sizes.get(source.length())):
-        for _ in range(count):
-            source.string()
-    else:
-        raise CorruptPayload("a value of unknown layout")
+    """Returns the name of a type whose layout is unknown, if this RDB version may have added it, or ""."""
+    if version >= versions.VALKEY_9_2 and kind > codes.VALKEY_HASH_2:
+        return "path hash" if kind == codes.VALKEY_PATH_HASH else f"{kind} (unknown)"
+    if versions.has_templates(version) and kind > codes.HASH_TEMPLATE_ARRAY_REF:
+        # Later versions give GCRA's number to another type.
+        return "GCRA" if (kind, version) == (codes.GCRA, versions.REDIS_8_10) else f"{kind} (unknown)"
+    return ""
 
 
 def type_of_command(name: bytes) -> str:

@@ -19,9 +19,9 @@ def dump_functions(libraries: Sequence[bytes], *, compress: bool = True) -> byte
     return writer.payload(RDB_VERSION)
 
 
-def parse_functions(payload: bytes) -> list[bytes]:
+def parse_functions(payload: bytes, *, relaxed: bool = False) -> list[bytes]:
     """Returns the source code of each library in a payload. Raises BadFooter or another CorruptPayload."""
-    source, libraries = open_payload(payload), []
+    source, libraries = open_payload(payload, checksum=True, relaxed=relaxed), []
     while source.position < source.end:
         if source.byte() != codes.FUNCTION_2:
             raise CorruptPayload("given type is not a function")

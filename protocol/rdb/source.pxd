@@ -26,4 +26,4 @@ cdef class Source:
     cdef char[20] _digits
 
 
-cpdef Source open_payload(bytes payload, bint checksum=*)
+cpdef Source open_payload(bytes payload, bint checksum=*, bint relaxed=*)

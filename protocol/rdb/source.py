@@ -144,17 +144,19 @@ class Source:
         return int.from_bytes(self.take(8), "little", signed=True)
 
 
-def open_payload(payload: bytes, checksum: bool = True) -> Source:
+def open_payload(payload: bytes, checksum: bool = True, relaxed: bool = False) -> Source:
     """Validates a DUMP payload's footer (RDB version and CRC) and returns a cursor over the data before it.
 
-    Raises BadFooter if the version is unknown or, when `checksum` is set, if the CRC is wrong.
+    Raises BadFooter if the version is unknown and `relaxed` is not set, or if the CRC is wrong and `checksum`
+    is set.
     """
     body = len(payload) - _FOOTER_BYTES
     if body < 0:
         raise BadFooter("payload cut short")
     version = int.from_bytes(payload[body : body + 2], "little")
-    if not versions.is_readable(version):
+    if not (relaxed or versions.is_known(version)):
         raise BadFooter("payload of a later version")
-    if checksum and crc64(payload[:-8]) != _U64.unpack_from(payload, body + 2)[0]:
+    stored = _U64.unpack_from(payload, body + 2)[0]
+    if checksum and (stored or not versions.may_omit_checksum(version)) and crc64(payload[:-8]) != stored:
         raise BadFooter("payload with a wrong checksum")
     return Source(payload, 0, body, version)

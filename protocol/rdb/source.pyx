@@ -11,7 +11,7 @@ from starling.protocol.resp.primitives cimport digits
 
 from starling.protocol.lzf import CorruptLzf
 from starling.protocol.rdb.errors import BadFooter, CorruptPayload, UnexpectedEnd
-from starling.protocol.rdb.versions import REDIS_7_0, is_readable
+from starling.protocol.rdb.versions import REDIS_7_0, is_known, may_omit_checksum
 
 cdef enum:
     ENCODED_INT8 = 0xC0
@@ -143,15 +143,19 @@ cdef class Source:
         return <long long>little_endian(self.advance(8), 8)
 
 
-cpdef Source open_payload(bytes payload, bint checksum=True):
+cpdef Source open_payload(bytes payload, bint checksum=True, bint relaxed=False):
+    cdef unsigned long long stored
     cdef Py_ssize_t body = len(payload) - FOOTER_BYTES
     cdef const unsigned char* data = <const unsigned char*>PyBytes_AS_STRING(payload)
     cdef Source source = Source.__new__(Source)
     if body < 0:
         raise BadFooter("payload cut short")
     source.data, source.end, source.version = payload, body, little_endian(data + body, 2)
-    if source.version != DEFAULT_VERSION and not is_readable(source.version):
+    if source.version != DEFAULT_VERSION and not relaxed and not is_known(source.version):
         raise BadFooter("payload of a later version")
-    if checksum and checksum_of(data, body + 2, 0) != little_endian(data + body + 2, 8):
+    stored = little_endian(data + body + 2, 8)
+    if stored == 0 and may_omit_checksum(source.version):
+        return source
+    if checksum and checksum_of(data, body + 2, 0) != stored:
         raise BadFooter("payload with a wrong checksum")
     return source

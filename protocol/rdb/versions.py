@@ -29,6 +29,8 @@ REDIS_8_10: Final = 15
 """Adds hashes that share their field names in a template. Starling reads this version but never writes it."""
 VALKEY_9: Final = 80
 """Adds hash field TTLs to version 11."""
+VALKEY_9_2: Final = 81
+"""Adds path hashes, which Starling cannot hold. It reads this version but never writes it."""
 VALKEY_9_0: Final = 900
 """Selects version 80 with the long backlens of Valkey 9.0 (see packed.py). It appears in no header."""
 
@@ -45,10 +47,28 @@ BY_NAME: Final = {
 HEADER_BYTES: Final = 9
 MAGICS: Final = (b"REDIS", b"VALKEY")
 NOT_RDB: Final = "Wrong signature: not an RDB file"
+COMPRESSED_MAGIC: Final = b"VCS"
+COMPRESSED: Final = "Unsupported: Valkey compressed the whole file. Save it again with `rdbcompression yes`"
 
 
-def is_readable(version: int) -> bool:
-    return version <= REDIS_8_10 or version == VALKEY_9
+def is_known(version: int) -> bool:
+    """Whether `rdb-version-check strict` accepts this version."""
+    return version <= REDIS_8_10 or VALKEY_9 <= version <= VALKEY_9_2
+
+
+def is_newer_payload(payload: bytes) -> bool:
+    """Whether the version of a valid DUMP payload is one that a replica or a reader of the AOF may refuse."""
+    return payload[-10] > REDIS_7_0 or payload[-9] != 0
+
+
+def has_templates(version: int) -> bool:
+    """Whether this RDB version has template hashes."""
+    return REDIS_8_10 <= version < VALKEY_9
+
+
+def may_omit_checksum(version: int) -> bool:
+    """Whether a DUMP payload may have zeros for a CRC, as those do in which Redis propagates HIMPORT SET."""
+    return REDIS_8_8 <= version < VALKEY_9
 
 
 def has_field_expiry(version: int) -> bool:
@@ -85,14 +105,18 @@ def may_be_header(start: bytes) -> bool:
     )
 
 
-def parse_header(start: bytes) -> int:
+def parse_header(start: bytes, *, relaxed: bool = False) -> int:
     """Returns the version in an RDB file's first HEADER_BYTES bytes.
 
-    Raises UnsupportedPayload for an unknown version, and CorruptPayload if the bytes are no RDB header.
+    Raises UnsupportedPayload for an unknown version, unless `relaxed` is set, and CorruptPayload if the bytes
+    are no RDB header.
     """
+    if start.startswith(COMPRESSED_MAGIC):
+        raise UnsupportedPayload(COMPRESSED)
     if len(start) != HEADER_BYTES or not may_be_header(start):
         raise CorruptPayload(NOT_RDB)
     version = int(start.removeprefix(b"REDIS").removeprefix(b"VALKEY"))
-    if not version or not is_readable(version) or header(version) != start:
+    fits_magic = start.startswith(b"VALKEY") == (version >= VALKEY_9)
+    if not (version and fits_magic and (relaxed or is_known(version))):
         raise UnsupportedPayload(f"Can't handle RDB format version {version}")
     return version

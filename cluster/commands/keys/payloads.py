@@ -23,7 +23,7 @@ from starling.cluster.store.frequency import is_lfu_policy
 from starling.cluster.store.values.types import Value
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import BadFooter, CorruptPayload, UnsupportedType, quote_key
-from starling.protocol.rdb.records import RDB_VERSION
+from starling.protocol.rdb.versions import is_newer_payload
 from starling.protocol.resp.types import OK, Reply
 
 RESTORE_SYNTAX = (
@@ -114,7 +114,7 @@ def _for_replicas(ctx: Context, value: Value, payload: bytes) -> bytes:
     """Returns the payload, encoded again if a replica or a reader of the AOF might refuse its RDB version or
     its listpacks, or crash on them.
     """
-    is_newer = payload[-10] > RDB_VERSION
+    is_newer = is_newer_payload(payload)
     if type(value) is bytes and not is_newer:
         return payload
     formats, replicas = ctx.server.replication.formats, ctx.server.replication.replicas
@@ -218,9 +218,10 @@ def _options(args: tuple[bytes, ...]) -> _Options:
 def _value(ctx: Context, key: bytes, payload: bytes) -> Value:
     # To refuse what another node already holds would stop replication, an AOF load or a slot migration.
     repairs = ctx.session.kind is Kind.PRIMARY or is_option(ctx.argv[0], b"restore-asking")
+    relaxed = ctx.server.accepts_unknown_rdb
     ctx.server.statistics.validated_payloads += 1
     try:
-        return restore(payload, ctx.server.options, not ctx.server.faults.skips_checksums, repairs)
+        return restore(payload, ctx.server.options, not ctx.server.faults.skips_checksums, repairs, relaxed)
     except BadFooter:
         raise CommandError("ERR DUMP payload version or checksum are wrong") from None
     except UnsupportedType as refusal:

@@ -18,6 +18,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.glob import matcher
 from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.rdb.functions import dump_functions, parse_functions
+from starling.protocol.rdb.versions import is_newer_payload
 from starling.protocol.resp.types import OK, MapReply, Reply, SetReply, Status
 
 container("FUNCTION", "Manages function libraries", group="scripting", since="7.0.0")
@@ -65,7 +66,8 @@ def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
     libraries = ctx.server.scripting.libraries
     before = libraries.by_name
     try:
-        compiled = [libraries.compile(code) for code in parse_functions(payload)]
+        sources = parse_functions(payload, relaxed=ctx.server.accepts_unknown_rdb)
+        compiled = [libraries.compile(code) for code in sources]
         libraries.add(compiled, replaces=policy == b"REPLACE", flushes=policy == b"FLUSH")
     except BadFooter:
         raise CommandError("ERR DUMP payload version or checksum are wrong") from None
@@ -73,6 +75,8 @@ def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
         raise CommandError(f"ERR {error}") from None
     except LibraryError as error:
         raise CommandError(str(error).encode("latin-1")) from error
+    if is_newer_payload(payload):
+        ctx.propagate_instead([[b"FUNCTION", b"RESTORE", dump_functions(sources), *args]])
     return libraries_changed(ctx, before, OK)
 
 

@@ -178,7 +178,11 @@ class AofLoader:
         # Load expired keys too, because the commands that follow ran while those keys still existed.
         options = self._server.options
         loader = dump.Loader(
-            self._server.databases, [], limits=options, checksum=self._server.verifies_checksums
+            self._server.databases,
+            [],
+            limits=options,
+            checksum=self._server.verifies_checksums,
+            relaxed=self._server.accepts_unknown_rdb,
         )
         try:
             while part:

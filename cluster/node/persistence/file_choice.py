@@ -102,7 +102,7 @@ class RdbHead:
     def __init__(self, data: bytes) -> None:
         self.data = data
         self.aux: dict[bytes, bytes] = {}
-        reader = FileReader()
+        reader = FileReader(relaxed=True)
         reader.feed(data)
         with suppress(CorruptFile):
             for part in reader.parts():

@@ -155,6 +155,7 @@ class RdbPersistence:
             limits=self._options,
             alive_at_ms=alive_at_ms,
             checksum=self._server.verifies_checksums,
+            relaxed=self._server.accepts_unknown_rdb,
         )
         self.aux = loader.aux
         try:

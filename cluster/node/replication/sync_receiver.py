@@ -119,9 +119,14 @@ class FileReceiver:
         # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
         host.world.files.remove(self._name)
         self._file: AppendFile | None = host.world.open_append(self._name, durable=False)
-        self._footer = FooterCheck(checksum=host.server.verifies_checksums)
+        self._footer = FooterCheck(
+            checksum=host.server.verifies_checksums, relaxed=host.server.accepts_unknown_rdb
+        )
         self._scan: FileReader | None = FileReader(
-            len(host.server.databases), checksum=False, skips_values=True
+            len(host.server.databases),
+            checksum=False,
+            skips_values=True,
+            relaxed=host.server.accepts_unknown_rdb,
         )
         self._is_abandoned = self._is_loading = self._awaits_folder = False
 
@@ -250,7 +255,11 @@ class SocketReceiver:
         self._done = done
         self._fresh = [each.empty_copy() for each in host.server.databases]
         self._loader = dump.Loader(
-            self._fresh, [], limits=host.options, checksum=host.server.verifies_checksums
+            self._fresh,
+            [],
+            limits=host.options,
+            checksum=host.server.verifies_checksums,
+            relaxed=host.server.accepts_unknown_rdb,
         )
         self._is_complete = False
         self._is_paused = False

@@ -75,7 +75,7 @@ def test_a_bad_footer_is_rejected() -> None:
         b"\x01" + good[1:],
         with_footer(b"\x00\x01a", 16),
         with_footer(b"\x00\x01a", 79),
-        with_footer(b"\x00\x01a", 81),
+        with_footer(b"\x00\x01a", 82),
     ):
         with pytest.raises(BadFooter):
             parse_payload(bad)
@@ -125,7 +125,7 @@ def test_empty_collections_are_skipped() -> None:
         (b"REDIS00x0\xff", 0, "signature"),
         (b"REDIS0016\xff" + bytes(8), 5, "version 16"),
         (b"REDIS0080\xff" + bytes(8), 5, "version 80"),
-        (b"VALKEY081\xff" + bytes(8), 6, "version 81"),
+        (b"VALKEY082\xff" + bytes(8), 6, "version 82"),
         (b"VALKEY011\xff" + bytes(8), 6, "version 11"),
         (b"REDIS0000\xff" + bytes(8), 5, "version 0"),
         (file(b"\x00\x01a\x01b\x00\x30"), 14, "unexpected end"),

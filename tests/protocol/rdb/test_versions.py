@@ -132,7 +132,6 @@ def test_damage_is_called_corruption_and_allocates_little(version: int, body: by
 
 
 TEMPLATE = b"\xf2\x07\x02\x01a\x01b"
-TEMPLATE_KEYS = b"\x1e\x02h1\x03any" + b"\x20\x02h2\x07\x011\x012"
 
 
 def test_version_15_has_the_types_and_opcodes_of_version_14() -> None:
@@ -143,9 +142,7 @@ def test_version_15_has_the_types_and_opcodes_of_version_14() -> None:
         list(decode_file(file(15, b"\x1c\x01a\x01\x00\x00\x03\x01x")))
 
 
-@pytest.mark.parametrize(
-    ("kind", "name"), [*((kind, "template hash") for kind in range(29, 33)), (33, "GCRA"), (40, "40")]
-)
+@pytest.mark.parametrize(("kind", "name"), [(33, "GCRA"), (40, "40")])
 def test_the_new_types_of_version_15_are_refused_by_key_and_type(kind: int, name: str) -> None:
     data = file(15, KEY + bytes((kind,)) + b"\x03new\xc5")
     for reader in (FileReader(), FileReader(skips_values=True), FileReader(on_unsupported=lambda _: None)):
@@ -153,13 +150,6 @@ def test_the_new_types_of_version_15_are_refused_by_key_and_type(kind: int, name
             read_bytewise(reader, data)
     with pytest.raises(UnsupportedType, match=name):
         value(15, bytes((kind,)))
-
-
-def test_template_hashes_can_be_listed_and_skipped() -> None:
-    found: list[UnsupportedKey] = []
-    data = file(15, TEMPLATE + TEMPLATE_KEYS + KEY)
-    assert read_bytewise(FileReader(on_unsupported=found.append), data) == [KeyRecord(0, b"k", b"v")]
-    assert [each.key for each in found] == [b"h1", b"h2"]
 
 
 @pytest.mark.parametrize("opcode", [107, 121])

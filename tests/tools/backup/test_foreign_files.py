@@ -54,12 +54,11 @@ def test_a_large_key_after_the_opcode_of_redis_enterprise_is_read_in_pieces(tmp_
     assert [(type(part), part.expire_ms) for part in RdbFile(path).parts()] == [(LargeKey, FAR_MS)]
 
 
-def test_the_template_hashes_of_redis_8_10_are_named_and_can_be_skipped(server, tmp_path, starling):
+def test_the_template_hashes_of_redis_8_10_are_restored_after_a_large_key(server, tmp_path, starling):
     target, path = server(), tmp_path / "dump.rdb"
     path.write_bytes(b"REDIS0015\xf2\x07\x01\x01f" + LARGE_KEY + b"\x20\x04user\x07\x01v" + END)
-    assert "template hash" in " ".join(starling("restore", at(target.port), path, "--yes", code=1).split())
-    starling("restore", at(target.port), path, "--skip-unsupported", "--yes")
-    assert target.call("KEYS", "*") == [b"large"]
+    starling("restore", at(target.port), path, "--yes")
+    assert target.call("HGETALL", "user") == [b"f", b"v"]
 
 
 def test_a_large_stream_may_have_counters_that_xsetid_refuses(server, tmp_path, starling):
