@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from starling.cluster.commands.cluster.importing import COPYING
+from starling.cluster.commands.cluster.importing import COMPLETE, COPYING
 from starling.tools.admin.client import AdminError, config, info, key_count, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted
@@ -50,6 +50,21 @@ def is_copied(target: ImportTarget, limit: WriteLimit) -> bool:
         flaw = "another has lost its copy" if is_closed else "only some nodes of the source refuse writes"
         raise AdminError(f"an earlier run has opened a shard of the target, but {flaw}. {BY_HAND}")
     return False
+
+
+def is_unopened_copy(target: ImportTarget) -> bool:
+    """Returns whether all shards are complete. None can have a write of its own then."""
+    return all(info(each, "cluster").get("import_stage") == COMPLETE for each in target.primaries())
+
+
+def require_replaceable(target: ImportTarget, source_keys: int) -> None:
+    """Keeps a source that has lost its data from replacing a complete copy, which may be the only one."""
+    held = sum(key_count(info(each, "keyspace")) for each in target.primaries())
+    if 2 * source_keys < held:
+        raise AdminError(
+            f"the source may have lost its data: it has {counted(source_keys, 'key')}, "
+            f"and the copy of an earlier run has {held:,}. {BY_HAND}"
+        )
 
 
 def shortfall(source: SourceShards, target: ImportTarget, database: int | None) -> str:

@@ -7,8 +7,9 @@ In this order, the two sides never both accept writes:
 3. The target gets the rest of the streams. Each shard is marked complete, on its replicas and disks too.
 4. Only then does the import end on any shard.
 
-The tool keeps no state. If the source is closed and no shard is copying, a run continues with step 3.
-Otherwise it starts again, and reopens the source once all shards are copying for this run.
+If the source has stayed closed (proof.py) and no shard is copying, a run continues with step 3.
+Otherwise it starts again, and reopens the source once all shards are copying for this run. A shard that has
+opened is never emptied, so without a proof the operator decides about the others.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.backup.snapshot import Position
 from starling.tools.importing import checks
 from starling.tools.importing.copying import Copy, timed
+from starling.tools.importing.proof import COPYING_AGAIN, Proof
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import (
     Source,
@@ -115,7 +117,9 @@ class Move:
         shards = [info(each) for each in target.primaries()]
         if self._options.rehearse:
             checks.require_no_import(target, limit)
-        if not (is_copied := checks.is_copied(target, limit)):
+        if not (is_copied := self._keeps_copy()):
+            if checks.is_unopened_copy(target):
+                say(COPYING_AGAIN)
             self._await_source(source.libraries)
             checks.check_sides(source, target, limit, self._options.database)
         limit.warn_of_unsaved_nodes()
@@ -137,6 +141,25 @@ class Move:
             confirm(f"Copy {show(self._entry.client.address)} into {show(target.nodes.entry)}{discarding}?")
             self._copy_users()
 
+    def _proof(self) -> Proof:
+        with self._source.blamed():
+            return Proof(self._source.primary_clients)
+
+    def _keeps_copy(self) -> bool:
+        """Returns False if the target needs a new copy. Raises AdminError if no step is safe."""
+        is_copied = checks.is_copied(self._target, self._limit)
+        if not checks.is_unopened_copy(self._target) or (is_copied and self._proof().is_recorded()):
+            return is_copied
+        keys = checks.selected_keys(self._source.read().values(), self._options.database)
+        checks.require_replaceable(self._target, keys)
+        return False
+
+    def _accept_unproven_copy(self, confirm: Callable[[str], None]) -> None:
+        doubt = "the source may have taken writes since a part of the target was opened"
+        if self._options.yes:
+            raise AdminError(f"{doubt}. If it has not, run this without --yes. {checks.BY_HAND}")
+        confirm(f"Open the other shards too, although {doubt}?")
+
     def _copy_users(self) -> None:
         self._settings.copy_before_switch(self._target.shards()[0].primary, USER)
 
@@ -155,12 +178,14 @@ class Move:
     def _attempt(self, confirm: Callable[[str], None]) -> None:
         with closing(Writers(self._target)) as writers:
             self._await_source(self._source.refresh)
-            if checks.is_copied(self._target, self._limit):
+            if self._keeps_copy():
                 self._accept_earlier_copy(confirm)
                 if any(writers.stages()):
+                    if not (proof := self._proof()).is_recorded():
+                        self._accept_unproven_copy(confirm)
                     self._may_be_open = True
                     self._limit.close_replicas(where_reachable=True)
-                    self._open(writers)
+                    self._open(writers, proof)
                 return
             self._target.require_empty()
             if self._limit.may_be_closed:
@@ -328,21 +353,23 @@ class Move:
             self._drain(copy, writers)
             began_s = time.monotonic()
             limit.close()
+            proof = self._proof()
             keys = self._last_checks(copy, writers)
             limit.require_closed()
         except BaseException:
             if writers.holds_import():
                 limit.reopen()
             raise
-        paused_ms = 1000 * (self._open(writers) - began_s)
+        paused_ms = 1000 * (self._open(writers, proof) - began_s)
         say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
 
-    def _open(self, writers: Writers) -> float:
+    def _open(self, writers: Writers, proof: Proof) -> float:
         """Ends the import on the shards that still have it, and returns when the last one opened.
 
         The first shard decides between two runs: it starts and ends first, and completes last.
         """
         self._may_be_open = True
+        proof.record()
         unopened = [number for number, stage in enumerate(writers.stages()) if stage]
         writers.step("COMPLETE", reversed(unopened))
         writers.wait_for_replicas()
@@ -351,6 +378,7 @@ class Move:
         opened_s = time.monotonic()
         writers.wait_for_replicas()
         writers.save()
+        proof.discard()
         return opened_s
 
 

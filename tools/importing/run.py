@@ -9,7 +9,7 @@ move.py handles all other cases. In this order, the two sides never both accept 
 3. The target gets the rest of the stream, and its import is marked complete on all its nodes.
 4. The import ends: the target accepts writes, and lets the source sync.
 
-The tool keeps no state. After an interruption, it ends a complete import if the source is still fenced, and
+After an interruption, the tool ends a complete import if the source has stayed fenced (proof.py), and
 otherwise starts again.
 """
 
@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
-from starling.cluster.commands.cluster.importing import COPYING
+from starling.cluster.commands.cluster.importing import COMPLETE
 from starling.tools.admin.client import Address, AdminError, info, key_count, numeric, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import wait_until
@@ -32,8 +32,10 @@ from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Shard
 from starling.tools.backup.snapshot import Position
+from starling.tools.importing import checks
 from starling.tools.importing.copying import Copy
 from starling.tools.importing.feed import Feed
+from starling.tools.importing.proof import COPYING_AGAIN, Proof
 from starling.tools.importing.sentinels import QUORUM_RAISE
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import Source, primary_of
@@ -117,13 +119,16 @@ class Import:
             if not self._replicates_target(old):
                 raise AdminError(f"the source is a replica; import its primary, {show(primary_of(old))}")
             source.is_fenced = True
-            if new.get("import_stage") != COPYING:
+            if self._keeps_copy(new.get("import_stage", "")):
                 self._settings.compare(source.client, primary)
                 if self._settings.pending:
                     confirm("The data is already imported. Copy these users and settings?")
                 return
         else:
             self._target.require_empty()
+        if new.get("import_stage") == COMPLETE:
+            checks.require_replaceable(self._target, key_count(old))
+            say(COPYING_AGAIN)
         if reason := shortage(primary, len(nodes.addresses) - 1):
             raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
         if not self._upstream and _is_loopback(shard.primary) and not _is_loopback(source.client.address):
@@ -141,6 +146,14 @@ class Import:
             f"{show(nodes.entry)}{unfinished if 'import_stage' in new else ''} and make the source read-only?"
         )
 
+    def _proof(self) -> Proof:
+        with self._source.blamed():
+            return Proof([self._source.client])
+
+    def _keeps_copy(self, stage: str) -> bool:
+        """Returns whether the target of a fenced source has opened, or may open as it is."""
+        return not stage or (stage == COMPLETE and self._proof().is_recorded())
+
     def _replicates_target(self, fields: dict[str, str]) -> bool:
         return primary_of(fields) in (self._upstream, *self._nodes.addresses)
 
@@ -148,10 +161,13 @@ class Import:
         source = self._source
         if source.is_fenced:
             with closing(Writers(self._target)) as writers:
-                if writers.stages() != [COPYING]:
+                [stage] = writers.stages()
+                if self._keeps_copy(stage):
                     source.save_role(say)
-                    self._end(writers)
+                    self._end(writers, self._proof())
                     return
+                if stage == COMPLETE:
+                    checks.require_replaceable(self._target, key_count(source.info("keyspace")))
                 self._start(writers)
         with closing(Copy(self._target, blame=source.blamed, forwards_functions=True)) as copy:
             feed = copy.feeds[ALL_SLOTS] = Feed(source.client.address, source.access)
@@ -211,6 +227,7 @@ class Import:
             source.fence(self._upstream or primary.address, self._nodes.access)
             with source.blamed():
                 source.save_role(say)
+            proof = self._proof()
             self._drain(copy, writers)
             keys = copy.verify_totals([source.info("keyspace")], writers)
             if libraries != functions.installed(primary):
@@ -223,11 +240,12 @@ class Import:
                     self._start(writers)
                 source.call("CLIENT", "UNPAUSE")
             raise
-        self._end(writers)
+        proof.record()
+        self._end(writers, proof)
         paused_ms = 1000 * (time.monotonic() - began_s)
         say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
 
-    def _end(self, writers: Writers) -> None:
+    def _end(self, writers: Writers, proof: Proof) -> None:
         if any(writers.stages()):
             self._has_begun = True
             # Otherwise a replica could take over with `copying`, and the next run would unfence the source.
@@ -235,6 +253,7 @@ class Import:
             writers.wait_for_replicas()
             writers.step("END")
             writers.wait_for_replicas()
+        proof.discard()
         with suppress(AdminError):
             self._source.call("CLIENT", "UNPAUSE")
 

@@ -2,7 +2,7 @@
 
 Unlike CLIENT PAUSE, the limit does not expire, can be saved, and holds on a replica that is promoted.
 
-The tool keeps no state, so the number carries it: its last four digits are the earlier limit, and the others
+The number carries what a later run must know: its last four digits are the earlier limit, and the others
 are a *tag* that is derived from the target and `--database`. A later run thus knows whether the source was
 closed for its own import, and never reopens one whose writes go to another cluster.
 """
