@@ -82,11 +82,13 @@ class Access:
 
     `login` holds the arguments of AUTH: nothing, a password, or a user and a password. `other_passwords()`
     returns those to try next, for a local cluster whose nodes may have received a shared one.
+    `identify` is passed on to each Client.
     """
 
     login: tuple[str, ...] = ()
     tls: ssl.SSLContext | None = None
     other_passwords: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
+    identify: Callable[[Client], None] | None = field(default=None, compare=False)
 
 
 NO_AUTH = Access()
@@ -105,7 +107,8 @@ class Client:
     """A connection to one node. It connects on the first call, and reconnects after a connection error.
 
     It also replaces a connection that the node has closed while it was idle. `setup` holds the requests that
-    give each new connection its state.
+    give each new connection its state. `identify` gets each new connection before any request does, and
+    raises AdminError if the wrong server answers.
     """
 
     def __init__(self, address: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
@@ -119,6 +122,7 @@ class Client:
         self._close_reason = ""
         self.request_count = 0
         self.setup: Sequence[Sequence[Arg]] = ()
+        self.identify = access.identify
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
@@ -235,7 +239,21 @@ class Client:
             for args in self.setup:
                 self._socket.sendall(_pack(args))
                 self._reply(self._socket)
+            self._check_identity()
         return self._socket
+
+    def _check_identity(self) -> None:
+        if (identify := self.identify) is None:
+            return
+        self.identify = None  # The check itself may reconnect.
+        try:
+            with self.pinned():
+                identify(self)
+        except BaseException:
+            self.close()
+            raise
+        finally:
+            self.identify = identify
 
     def _log_in(self, connection: socket.socket) -> None:
         logins = [self._access.login, *((each,) for each in self._access.other_passwords() if each)]

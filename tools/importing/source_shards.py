@@ -18,7 +18,6 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.nodes.replicas import listed_replicas
 from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.importing.feed import Feed
@@ -40,12 +39,12 @@ class SourceShards:
     """
 
     def __init__(self, entry: Address, access: Access) -> None:
-        self.access = access
-        self.clients = Clients(access)
         self.primaries: dict[frozenset[int], Address] = {}
         self.node_ids: dict[Address, str] = {entry: ""}
         with self.blamed():
             self._nodes = Nodes(entry, access, say)
+        self.access = self._nodes.access
+        self.clients = Clients(self.access)
         self.is_cluster, self.is_managed = self._nodes.is_cluster, self._nodes.is_managed
         self._reshard: ReshardError | None = None
         self._listed_primaries: set[Address] = set()
@@ -118,7 +117,7 @@ class SourceShards:
         for address in known:  # The list grows, so that the replicas of replicas are found too.
             with suppress(UnreachableError):
                 fields = info(self._nodes.client(address), "server", "replication")
-                related = listed_replicas(self._nodes.client(address))
+                related = self._nodes.replicas(address)
                 if fields["role"] == "master":
                     primaries.setdefault(fields["run_id"], address)
                 elif not self.primaries and not primaries:

@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 from starling.protocol.data_check import OPTION
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, info
 from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.nodes.identity import ClusterIdentity, ReplicationIdentity
 from starling.tools.admin.nodes.replicas import listed_replicas
 from starling.tools.admin.nodes.topology import Cluster
 from starling.tools.admin.settings.state import NodeSettings, read_settings
@@ -41,9 +42,19 @@ class Servers:
         )
         self.close = cluster.close
         addresses = sorted(each.address for each in cluster.members)
+        identity: ClusterIdentity | ReplicationIdentity
         if cluster.members[0].is_standalone:
-            addresses += listed_replicas(entry)
+            addresses += listed_replicas(cluster.client(entry.address))
+            identity = ReplicationIdentity(cluster.client(entry.address))
+        else:
+            identity = ClusterIdentity(entry.address)
+            identity.expect(cluster.members)
+        for member in cluster.members:
+            if member.id not in cluster.views:
+                cluster.client(member).close()  # It has answered with an error instead of its id.
         self.clients = [*map(cluster.client, addresses)]
+        for client in self.clients:
+            client.identify = identity.check
         self.primaries = {each.address for each in cluster.primaries}
         self.owners = {each.address for each in cluster.primaries if each.slots}
         self.lost = [*cluster.lost.values()]
