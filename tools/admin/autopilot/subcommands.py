@@ -81,11 +81,9 @@ def _ways_back(access: Access, address: Address) -> list[str]:
 
 
 @contextmanager
-def _control(
-    where: str, access: Access, timeout_s: float | None, as_json: bool, *, may_be_starting: bool = False
-) -> Iterator[Control]:
+def _control(where: str, access: Access, timeout_s: float | None, as_json: bool) -> Iterator[Control]:
     """Opens a session, and prints the JSON status at its end if that is wanted."""
-    with _session(where, access, timeout_s, as_json, may_be_starting=may_be_starting) as control:
+    with _session(where, access, timeout_s, as_json, may_be_starting=False) as control:
         yield control
         if as_json:
             _print_status(_final_status(control, access), as_json=True)
@@ -107,6 +105,21 @@ def _final_status(control: Control, access: Access) -> AutopilotStatus:
         return read_overview(control.client, access)
     except AdminError:
         return control.status
+
+
+def _await_stable(control: Control, access: Access) -> AutopilotStatus:
+    """The status to print must be stable too, because the coordinator may learn of a restart only now."""
+    faults, final = Faults(access), control.status
+
+    def objection(client: Client) -> str:
+        nonlocal final
+        if fault := faults.first(client):
+            return fault
+        final = _final_status(control, access)
+        return "" if final.is_stable else final.summary
+
+    control.wait_stable(fault=objection)
+    return final
 
 
 def _print_status(found: AutopilotStatus, *, as_json: bool) -> None:
@@ -167,10 +180,8 @@ def status(
             found = read_overview(client, access)
         _print_status(found, as_json=as_json)
         raise typer.Exit(NEEDS_OPERATOR if check and found.problems else 0)
-    with _control(where, access, timeout, as_json, may_be_starting=True) as control:
-        control.wait_stable(fault=Faults(access).first)
-        if not as_json:
-            _print_status(_final_status(control, access), as_json=False)
+    with _session(where, access, timeout, as_json, may_be_starting=True) as control:
+        _print_status(_await_stable(control, access), as_json=as_json)
 
 
 @app.command()

@@ -1,10 +1,15 @@
 """`starling status --wait` ends once the cluster works, even if the tool cannot ask every member."""
 
+from dataclasses import replace
+
 import pytest
 
+from starling.tools.admin.autopilot import subcommands
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.shared.configured import Configured
 from tests.support.managed import coordinator_of, stable_cluster
 from tests.tools.admin.autopilot.test_subcommands import FIRST
+from tests.tools.admin.health.console import Console
 
 pytestmark = pytest.mark.slow
 
@@ -37,3 +42,10 @@ def test_it_waits_until_a_restarted_primary_serves_clients(starling):
     restarted.start()
     starling(cluster, f"status {FIRST} --wait --timeout 20", code=0)
     assert cluster.is_ok(restarted)
+
+
+def test_the_wait_goes_on_if_the_status_to_print_is_not_stable(starling, monkeypatch):
+    read, states = subcommands.read_overview, ["stable", "waiting"]
+    monkeypatch.setattr(subcommands, "read_overview", lambda *args: replace(read(*args), state=states.pop()))
+    assert Console(starling, Configured()).run("status {} --wait").count("Autopilot:   stable") == 1
+    assert not states
