@@ -6,12 +6,13 @@ import shutil
 import subprocess
 import sys
 from contextlib import closing, contextmanager
+from unittest.mock import Mock
 
 import pytest
 
 from starling.testing import Cluster
 from starling.tools.admin.client import AdminError, Client, as_dict
-from starling.tools.importing.writer import Writers
+from starling.tools.importing.copying import Copy
 from starling.tools.up.ports import free_port
 from tests.support.server_process import REDIS_7_0, STARLING
 from tests.support.waiting import until
@@ -137,7 +138,7 @@ def test_sentinels_are_not_changed_before_the_switch(launch, start, new, starlin
             lambda: as_dict(client.call("SENTINEL", "MASTER", "app"))[b"runid"],
             despite=AdminError,
         )
-    monkeypatch.setattr(Writers, "require_no_evictions", interrupt)
+    monkeypatch.setattr(Copy, "catch_up", Mock(side_effect=[None, KeyboardInterrupt]))
     starling("import", old.address, new.address, "--yes", code=130)
     assert "+set" not in log.read_text()
 
