@@ -123,7 +123,7 @@ class Move:
             self._await_source(source.libraries)
             checks.check_sides(source, target, limit, self._options.database)
         limit.warn_of_unsaved_nodes()
-        self._settings.compare(source.primary_clients[0], target.primaries()[0])
+        self._settings.compare(source.primary_clients, target.primaries()[0])
         held = sum(map(key_count, shards))
         discarding = f", discarding the {counted(held, 'key')} of an unfinished import" if held else ""
         if self._options.rehearse:

@@ -120,7 +120,7 @@ class Import:
                 raise AdminError(f"the source is a replica; import its primary, {show(primary_of(old))}")
             source.is_fenced = True
             if self._keeps_copy(new.get("import_stage", "")):
-                self._settings.compare(source.client, primary)
+                self._settings.compare([source.client], primary)
                 if self._settings.pending:
                     confirm("The data is already imported. Copy these users and settings?")
                 return
@@ -139,7 +139,7 @@ class Import:
                 say(f"warning: the source will accept writes again if it restarts: {reason}")
         if source.pause_denial is not None:
             say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
-        self._settings.compare(source.client, primary)
+        self._settings.compare([source.client], primary)
         unfinished = f", discarding the {counted(key_count(new), 'key')} of an unfinished import,"
         confirm(
             f"Import {counted(key_count(old), 'key')} from {show(source.client.address)} into "

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 
 from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
@@ -35,9 +35,12 @@ class SettingsCopy:
         self._access, self._report, self._is_wanted = access, report, is_wanted
         self.pending: Entries = {}
 
-    def compare(self, source: Client, primary: Client) -> None:
-        """Prints the differences. Raises AdminError if they are to be copied, but cannot be."""
-        old, new = read_settings(source), read_settings(primary)
+    def compare(self, sources: Sequence[Client], primary: Client) -> None:
+        """Prints how the source's primaries differ from the target's. Raises AdminError if the differences
+        are to be copied, but cannot be.
+        """
+        secrets: dict[str, int] = {}
+        old, new = self._merge([*map(read_settings, sources)], secrets), read_settings(primary)
         for kind, error in (old.errors | new.errors).items():
             if self._is_wanted:
                 raise AdminError(f"cannot compare the {kind}s: {error}")
@@ -45,7 +48,6 @@ class SettingsCopy:
         if self._is_wanted and new.shared.unavailable:
             raise AdminError(f"--with-settings cannot change the target: {new.shared.unavailable}")
         found: Entries = {}
-        secrets: dict[str, int] = {}
         for kind, name, theirs, ours in _differences(old, new):
             is_kept = kind == DIRECTIVE and _stays(name, old.values[DIRECTIVE])
             values = describe(kind, name, {"the source": theirs, "the target": ours}, secrets)
@@ -59,6 +61,29 @@ class SettingsCopy:
                 self._report(warning)
         elif found:
             self._report("warning: applications may depend on these; pass --with-settings to copy them")
+
+    def _merge(self, nodes: list[NodeSettings], secrets: dict[str, int]) -> NodeSettings:
+        """Takes each entry from the first primary that has it, and warns where they disagree."""
+        merged = NodeSettings("the source")
+        for kind in (DIRECTIVE, USER):
+            read = {each.node: each.values[kind] for each in nodes if kind in each.values}
+            if not read:
+                merged.errors[kind] = nodes[0].errors[kind]
+                continue
+            for error in (each.errors[kind] for each in nodes if kind in each.errors):
+                self._report(f"warning: the {kind}s of one primary are neither compared nor copied: {error}")
+            merged.values[kind] = {}
+            for name in sorted({name for values in read.values() for name in values}):
+                held = {node: values[name] for node, values in read.items() if name in values}
+                first, merged.values[kind][name] = next(iter(held.items()))
+                by_node = dict.fromkeys(read if kind == USER else held) | held
+                is_same = are_equal(kind, name, by_node.values(), across_releases=kind == DIRECTIVE)
+                if not is_same and (kind == USER or _matters(name)):
+                    self._report(
+                        f"warning: the source's primaries disagree on {title(kind, name)}: "
+                        f"{describe(kind, name, by_node, secrets)}. The import goes by {first}"
+                    )
+        return merged
 
     def copy_before_switch(self, primary: Address, kind: str) -> None:
         """Leaves out the tool's own user, whose old password it needs to connect after a failover."""

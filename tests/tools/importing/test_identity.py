@@ -133,3 +133,11 @@ def test_a_tunnel_is_kept_if_the_nodes_own_address_leads_elsewhere(old, launch, 
     route((HOST, old.nodes[0].port), launch(REDIS_7_0))
     with closing(Nodes(BALANCER, NO_AUTH, print)) as nodes:
         assert nodes.layout().serving[0].primary == BALANCER
+
+
+def test_the_users_of_all_primaries_are_compared(old, new, starling):
+    old.nodes[1].do("ACL", "SETUSER", "billing", "on", ">secret", "+get")
+    old.nodes[2].do("ACL", "SETUSER", "billing", "on", ">secret", "+set")
+    output = starling("import", old.address, new.address, "--yes", "--rehearse")
+    assert re.search(rf"disagree on .*billing.*goes by {HOST}:{old.nodes[1].port}", output)
+    assert re.search(r"billing.? differs: .*\+get` on the source", output)
