@@ -18,6 +18,7 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.nodes.topology import known_ids
 from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.importing.feed import Feed
@@ -34,13 +35,15 @@ _QUIET_TICKS = 10
 class SourceShards:
     """The source, where a standalone server and its replicas count as one shard.
 
-    `primaries` maps each shard's slots to its last known primary, and `node_ids` has all nodes by address.
-    A thread keeps both current, because a stream must resume before the new primary's backlog overflows.
+    `primaries` maps each shard's slots to its last known primary, and `node_ids` has the nodes by address.
+    `without_address` has the ids of the other nodes. A thread keeps these current, because a stream must
+    resume before the new primary's backlog overflows.
     """
 
     def __init__(self, entry: Address, access: Access) -> None:
         self.primaries: dict[frozenset[int], Address] = {}
         self.node_ids: dict[Address, str] = {entry: ""}
+        self.without_address: list[str] = []
         with self.blamed():
             self._nodes = Nodes(entry, access, say)
         self.access = self._nodes.access
@@ -93,7 +96,8 @@ class SourceShards:
 
     def _read_cluster(self) -> None:
         layout = self._nodes.layout()
-        self.node_ids = {each.address: each.id for each in layout.members if "handshake" not in each.flags}
+        self.without_address = sorted(known_ids(layout.members) - {*self._nodes.identity.ids.values()})
+        self.node_ids = self._nodes.identity.ids
         self._listed_primaries = {shard.primary for shard in layout.shards}
         found = {shard.slots: shard.primary for shard in layout.serving}
         for shard in layout.shards:

@@ -80,24 +80,29 @@ class WriteLimit:
         others = [] if self._is_shared else [each for each in self._source.node_ids if each not in primaries]
         return others + primaries
 
+    def without_address(self) -> list[str]:
+        """Returns the ids of the nodes that must be closed, but whose address the source does not know."""
+        return [] if self._is_shared else self._source.without_address
+
     def obstacle(self) -> str:
-        """Names a node that cannot be closed now. It could return later, be promoted and accept writes."""
+        """Names the nodes that cannot be closed now. One could return, be promoted and accept writes."""
+        found = [
+            self._advice(f"the node {each} has no known address", each) for each in self.without_address()
+        ]
         for address in self.needed_nodes():
             try:
                 self._has(address)
-            except SourceUnavailableError:
-                node_id = self._source.node_ids.get(address)
-                entry = show(self._source.primary_clients[0].address)
-                remedy = (
-                    f"run `starling call {entry} CLUSTER FORGET {node_id}`"
-                    if node_id
-                    else "start the import again"
-                )
-                return (
-                    f"{show(address)} is unreachable, so its writes cannot be stopped. "
-                    f"Start it, or if it is gone for good, {remedy}"
-                )
-        return ""
+            except SourceUnavailableError as error:
+                problem = f"{show(address)} is unreachable ({error})"
+                found.append(self._advice(problem, self._source.node_ids.get(address)))
+        return "; ".join(found)
+
+    def _advice(self, problem: str, node_id: str | None) -> str:
+        entry = show(self._source.primary_clients[0].address)
+        remedy = (
+            f"run `starling call {entry} CLUSTER FORGET {node_id}`" if node_id else "start the import again"
+        )
+        return f"{problem}, so its writes cannot be stopped. Start it, or if it is gone for good, {remedy}"
 
     def warn_of_unsaved_nodes(self) -> None:
         """Whether a file is writable shows only at the switch."""
@@ -129,6 +134,8 @@ class WriteLimit:
         self._change(self._source.primaries.values(), self._closed)
 
     def require_closed(self) -> None:
+        if self.without_address():
+            raise SourceUnavailableError(self.obstacle())
         for address in self.needed_nodes():
             if not self._has(address):
                 raise SourceUnavailableError(f"{show(address)} has restarted or joined during the switch")

@@ -12,6 +12,7 @@ from starling.tools.admin.client import NO_AUTH, Client, UnreachableError, info,
 from starling.tools.admin.settings.change import Changes
 from starling.tools.backup.layout import Nodes
 from tests.support.server_process import REDIS_7_0
+from tests.support.waiting import until
 from tests.tools.importing.sides import HOST, Side, key_in, redis_cluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("identity")]
@@ -141,3 +142,16 @@ def test_the_users_of_all_primaries_are_compared(old, new, starling):
     output = starling("import", old.address, new.address, "--yes", "--rehearse")
     assert re.search(rf"disagree on .*billing.*goes by {HOST}:{old.nodes[1].port}", output)
     assert re.search(r"billing.? differs: .*\+get` on the source", output)
+
+
+def test_nodes_without_an_address_are_named_before_the_copy(launch, new, starling):
+    old = redis_cluster(launch, REDIS_7_0)
+    ids = [old.ask(node, ("CLUSTER", "MYID"))[0].decode() for node in old.nodes[4:]]
+    for node in old.nodes[4:]:
+        node.do("CLUSTER", "RESET", "HARD")
+    until(
+        "the flags", lambda: all(each.do("CLUSTER", "NODES").count(b"noaddr") == 2 for each in old.nodes[:4])
+    )
+    output = starling("import", old.address, new.address, "--yes", "--timeout", 0, code=1)
+    assert all(f"CLUSTER FORGET {each}" in output for each in ids)
+    assert ":0 " not in output
