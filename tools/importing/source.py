@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import replace
 from typing import Any
 
 from starling.tools.admin.client import (
@@ -19,6 +20,7 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.migration.retry import is_transient
+from starling.tools.admin.nodes.identity import ReplicationIdentity
 from starling.tools.admin.nodes.preflight import Denial
 from starling.tools.admin.settings.rewriting import save_config
 from starling.tools.admin.settings.servers import member_address
@@ -131,6 +133,10 @@ class Source:
                 "the source must be Redis 7.0 or later, Valkey or Starling. "
                 "Use `starling backup` and `starling restore` for other servers"
             )
+        if fields.get("cluster_enabled") != "1":
+            with self.blamed():
+                self.client.identify = ReplicationIdentity(self.client).check
+            self.access = replace(self.access, identify=self.client.identify)
         return fields
 
     def check_commands(self) -> None:

@@ -11,6 +11,7 @@ from starling.testing import Cluster
 from starling.tools.admin.client import NO_AUTH, Client, UnreachableError, info, show
 from starling.tools.admin.settings.change import Changes
 from starling.tools.backup.layout import Nodes
+from starling.tools.importing.source import Source, SourceUnavailableError
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST, Side, key_in, redis_cluster
@@ -155,3 +156,14 @@ def test_nodes_without_an_address_are_named_before_the_copy(launch, new, starlin
     output = starling("import", old.address, new.address, "--yes", "--timeout", 0, code=1)
     assert all(f"CLUSTER FORGET {each}" in output for each in ids)
     assert ":0 " not in output
+
+
+def test_the_server_that_is_fenced_is_the_one_that_was_inspected(launch, route):
+    ours, stranger = launch(REDIS_7_0), launch(REDIS_7_0)
+    with closing(Source((HOST, ours.port), NO_AUTH, None)) as source:
+        source.inspect()
+        route(source.client.address, stranger)
+        source.client.close()
+        with pytest.raises(SourceUnavailableError, match="different replication id"):
+            source.call("REPLICAOF", "NO", "ONE")
+    assert_untouched(stranger)
