@@ -155,7 +155,9 @@ class WriteLimit:
     def reopen_commands(self) -> list[str]:
         source = self._source
         addresses = [source.primary_clients[0].address] if source.is_cluster else source.node_ids
-        save = "" if self._is_shared else " --rewrite-config" if self._forces_rewrite else " --save"
+        save = " --rewrite-config" if self._forces_rewrite else " --save"
+        if self._is_shared or self._unsaved >= source.node_ids.keys():
+            save = ""
         return [f"starling config set {show(each)} {LIMIT} {self._reopened}{save}" for each in addresses]
 
     def _change(self, addresses: Iterable[Address], new_limit: Callable[[int], int]) -> None:

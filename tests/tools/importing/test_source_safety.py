@@ -188,6 +188,15 @@ def test_saving_a_setting_leaves_the_server_able_to_start(kind, configured, star
     assert all("Not saved" in each for each in outputs)
 
 
+@pytest.mark.parametrize("kind", KINDS[::-1])
+@pytest.mark.ci_cases(1)
+def test_a_server_without_modules_or_users_is_saved_on_request(kind, launch, starling):
+    server = launch(kind, config="")
+    starling("config", "set", server.address, "timeout", "999", "--save")
+    starling("acl", "setuser", server.address, "app", "--save")
+    assert all(each in server.config.read_text() for each in ("timeout 999", "user app"))
+
+
 def test_a_rewrite_can_be_requested(launch, starling):
     server = launch(REDIS_7_0, config=USER)
     starling("config", "set", server.address, "timeout", "999", "--rewrite-config")

@@ -23,7 +23,7 @@ from starling.tools.admin.client import (
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import when_loaded
-from starling.tools.admin.settings.rewriting import save_config
+from starling.tools.admin.settings.rewriting import rewrite_obstacle, save_config
 from starling.tools.admin.settings.servers import Servers, member_address
 from starling.tools.admin.settings.state import (
     DIRECTIVE,
@@ -61,6 +61,8 @@ class Changes:
     ) -> None:
         self._entry, self._access, self._report = entry, access, report
         self._saves, self._forces_rewrite = saves or forces_rewrite, forces_rewrite
+        self._obstacles: dict[Client, str] = {}
+        """Why each node's config file must not be rewritten, judged before this series has added users."""
         self._opened = ExitStack()
         self._changed: set[Address] = set()
         self._warnings: dict[str, None] = {}
@@ -172,6 +174,10 @@ class Changes:
         errors: dict[Client, AdminError] = {}
         for client in servers.clients:
             try:
+                if self._saves and client not in self._obstacles:
+                    self._obstacles[client] = rewrite_obstacle(
+                        client, is_forced=self._forces_rewrite, is_requested=True
+                    )
                 if client.address in servers.primaries or not is_replicated:
                     replies[client] = when_loaded(partial(client.call, *command), self._report)
             except AdminError as error:
@@ -205,7 +211,9 @@ class Changes:
                 if has_acl_file := changes_users and config(client, "aclfile"):
                     client.call("ACL", "SAVE")
                 needs_rewrite = command[0] == "CONFIG" or not has_acl_file
-                if needs_rewrite and (reason := save_config(client, is_forced=self._forces_rewrite)):
+                if needs_rewrite and (
+                    reason := self._obstacles[client] or save_config(client, is_forced=True)
+                ):
                     self._warn(f"Not saved, so a restart loses the change: {show(client.address)}: {reason}")
             except AdminError as error:
                 self._warn(f"Not saved, so a restart loses the change: {error}")

@@ -14,17 +14,20 @@ from starling.tools.admin.settings.state import read_settings
 _BUILT_IN_MODULES = {"vectorset", "lua"}
 
 
-def rewrite_obstacle(client: Client, *, is_forced: bool = False) -> str:
-    """Says why the config file must stay as it is, or returns "". It sends only read commands."""
+def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: bool = False) -> str:
+    """Says why the config file must stay as it is, or returns "". It sends only read commands.
+
+    If the operator has requested a save, the default user is no obstacle, since every server has one.
+    """
     try:
         server = info(client, "server")
         if not server.get("config_file"):
             return "it has no config file"
-        copied = "" if is_forced else _copied_lines(client, server)
+        copied = "" if is_forced else _copied_lines(client, server, is_requested=is_requested)
     except ServerError as error:
         if error.code != "NOPERM":
             raise
-        copied = "" if is_forced else "modules or users"
+        copied = "" if is_forced or is_requested else "modules or users"
     return copied and (
         f"after CONFIG REWRITE it would not start if a flag or an included file has its {copied}; "
         "if none does, pass --rewrite-config"
@@ -43,11 +46,13 @@ def save_config(client: Client, *, is_forced: bool = False) -> str:
     return obstacle
 
 
-def _copied_lines(client: Client, server: dict[str, str]) -> str:
+def _copied_lines(client: Client, server: dict[str, str], *, is_requested: bool) -> str:
     """Names what a rewrite may define for a second time."""
     if "starling_version" in server:
         files = read_settings(client).files
-        return "users" if files and files.has_includes and not files.acl_file else ""
+        if not (files and files.has_includes) or files.acl_file:
+            return ""
+        return "users" if files.lists_users or not is_requested else ""
     version = tuple(map(int, server["redis_version"].split(".")[:2]))
     if version < (7, 0):
         return ""  # It does not write modules, and accepts a user twice.
@@ -55,9 +60,7 @@ def _copied_lines(client: Client, server: dict[str, str]) -> str:
         return "modules or users"
     if config(client, "aclfile"):
         return ""
-    if version == (7, 0):
-        # Here the default user gets this flag from a `user` line. In later versions it always has it.
-        default, *others = client.call("ACL", "LIST")
-        if not others and b"sanitize-payload" not in default:
-            return ""
-    return "users"
+    default, *others = client.call("ACL", "LIST")
+    # In Redis 7.0 the default user gets this flag from a `user` line. In later versions it always has it.
+    may_be_declared = version > (7, 0) or b"sanitize-payload" in default
+    return "users" if others or (may_be_declared and not is_requested) else ""
