@@ -87,6 +87,8 @@ class LargeKey:
         self.database = database
         self.key = key
         self.expire_ms = expire_ms
+        self.idle_s: int | None = None
+        self.frequency: int | None = None
         self.producers = b""
         self.on_read: Callable[[int], None] = lambda _: None
         self._kind = kind
@@ -122,25 +124,28 @@ class LargeKey:
 def large_key_at(descriptor: int, header: bytes, offset: int, database: int) -> LargeKey | None:
     """Returns the key whose record starts at `offset`, or None if the record cannot be read in pieces."""
     cursor = _Cursor(descriptor, versions.parse_header(header), offset)
-    found = cursor.parse(_key_header)
-    return None if found is None else LargeKey(database, *found, cursor)
+    return cursor.parse(partial(_key_header, database, cursor))
 
 
-def _key_header(source: Source) -> tuple[bytes, int, int] | None:
-    """Reads everything before a value, and returns the key, its expiry and the value's type."""
-    expire_ms = 0
+def _key_header(database: int, cursor: _Cursor, source: Source) -> LargeKey | None:
+    """Reads everything before a value, which leaves the cursor at its start."""
+    expire_ms, idle_s, frequency = 0, None, None
     while True:
         code = source.byte()
         if code == codes.EXPIRE_MS:
             expire_ms = int.from_bytes(source.take(8), "little", signed=True)
         elif code == codes.EXPIRE_S:
             expire_ms = int.from_bytes(source.take(4), "little", signed=True) * 1000
-        elif code == codes.IDLE or code in codes.ENTERPRISE_HINTS:
+        elif code == codes.IDLE:
+            idle_s = source.length()
+        elif code in codes.ENTERPRISE_HINTS:
             source.length()
         elif code == codes.FREQUENCY:
-            source.byte()
+            frequency = source.byte()
         elif code == codes.STRING or code in _COLLECTIONS or code in _STREAMS:
-            return source.string(), expire_ms, code
+            key = LargeKey(database, source.string(), expire_ms, code, cursor)
+            key.idle_s, key.frequency = idle_s, frequency
+            return key
         else:
             return None
 

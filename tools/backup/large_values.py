@@ -59,6 +59,8 @@ class LargeValue(NamedTuple):
     key: bytes
     expire_ms: int
     pieces: Callable[[], Iterator[Record]]
+    usage: Request
+    """RESTORE's option for the LFU counter or idle time, if any."""
 
 
 def piece_commands(piece: Record) -> list[str]:
@@ -117,12 +119,19 @@ class LargeTransfer:
 
     def _build(self, name: bytes) -> None:
         position, frame = 0, None
+        usage = self._value.usage
         for piece in self._value.pieces():
             if isinstance(piece, HashRecord) and piece.expiries:
                 piece = values.without_expired_fields(piece, self._target.now_ms())
             if isinstance(piece, StreamRecord) and frame is None:
                 frame = piece
-                self._run((b"RESTORE", name, 0, stream_frame(piece, self._target), b"REPLACE"))
+                self._run((b"RESTORE", name, 0, stream_frame(piece, self._target), b"REPLACE", *usage))
+            elif usage and not position and (split := _split_seed(piece)):
+                # Only RESTORE sets the usage, so it creates the key, and the rest is added without a touch.
+                payload = dump_payload(split[0], compress=False, version=self._target.rdb_version)
+                if len(payload) + len(name) + _BYTES_PER_REQUEST < self._target.request_limit.size_bytes:
+                    self._run((b"RESTORE", name, 0, payload, b"REPLACE", *usage))
+                    position, piece = _length(split[0]), split[1]
             for requests in _appends(name, piece, position):
                 self._run(*requests)
             position += _length(piece)
@@ -203,6 +212,23 @@ class LargeTransfer:
         }
         wanted = {(group.name, format_id(group.last_id), len(group.pending)) for group in stream.groups}
         return found == wanted and as_dict(summary)[b"last-generated-id"] == format_id(stream.last_id)
+
+
+def _split_seed(piece: Record) -> tuple[Record, Record] | None:
+    """Returns the least value that starts the piece, and what to add to that, which may overwrite it."""
+    match piece:
+        case bytes() if piece:
+            return piece[:1], piece[1:]
+        case ListRecord(items) if items:
+            first, *rest = items
+            return ListRecord([first]), ListRecord(rest)
+        case SetRecord(members) if members:
+            return SetRecord(members[:1]), piece
+        case SortedSetRecord(scored) if scored:
+            return SortedSetRecord(scored[:1]), piece
+        case HashRecord(fields) if fields:
+            return HashRecord({next(iter(fields)): b""}), piece
+    return None
 
 
 def _length(piece: Record) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -16,6 +16,8 @@ from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
 from starling.tools.admin.client import AdminError, ServerError
+from starling.tools.admin.migration.retry import await_target
+from starling.tools.admin.nodes.preflight import denials
 from starling.tools.backup import values
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.large_key import LargeKey
@@ -24,9 +26,11 @@ from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.router import Request, Sender
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
+from starling.tools.output import say
 
 BATCH_KEYS = 4000
 _BATCH_BYTES = 2 << 20
+_IDLE_S_MAX = (1 << 31) - 1
 
 
 class _Exchange(NamedTuple):
@@ -73,10 +77,25 @@ class Passes:
 
         def prepare(batch: _Batch) -> _Exchange:
             version = self._target.rdb_version
-            requests = [values.write_request(key, version, replace=replace) for key in batch.keys]
+            requests = [
+                values.write_request(key, version, self._usage(key), replace=replace) for key in batch.keys
+            ]
             return _Exchange(batch.slots, requests, partial(_check_writes, batch))
 
         self._run(stage, prepare, lambda _, transfer: transfer.write(replace=replace))
+
+    def _usage(self, key: KeyRecord | LargeKey) -> Request:
+        """Returns RESTORE's option for what eviction knows of the key. It is no reason to require RESTORE."""
+        if key.frequency is not None and self._can_restore:
+            return b"FREQ", key.frequency
+        if key.idle_s and self._can_restore:
+            return b"IDLETIME", min(key.idle_s, _IDLE_S_MAX)
+        return ()
+
+    @cached_property
+    def _can_restore(self) -> bool:
+        primaries = self._target.primaries
+        return not await_target(lambda: any(denials(each, ["RESTORE"]) for each in primaries()), say)
 
     def compare(self, stage: Stage) -> Comparison:
         """Reads every key from the target, and compares it with the file's."""
@@ -135,7 +154,7 @@ class Passes:
                 continue
             if type(key) is not KeyRecord:
                 assert isinstance(key, LargeKey)
-                yield LargeValue(key.database, key.key, key.expire_ms, key.pieces)
+                yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
                 continue
             record = key.record
             if type(record) is HashRecord and record.expiries:
@@ -144,7 +163,9 @@ class Passes:
                     continue
             size = len(record) if type(record) is bytes else values.weight(record)
             if size > LARGE_BYTES:
-                yield LargeValue(key.database, key.key, key.expire_ms, partial(_one_piece, record))
+                yield LargeValue(
+                    key.database, key.key, key.expire_ms, partial(_one_piece, record), self._usage(key)
+                )
                 continue
             if key.database != batch.database or batch_bytes + size > room or len(batch.keys) >= BATCH_KEYS:
                 if batch.keys:

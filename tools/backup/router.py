@@ -103,8 +103,10 @@ class Router(Sender):
     def _exchange(self, address: Address | None, database: int, requests: list[Request]) -> list[Any]:
         if address is None:
             return [retry.UnstableClusterError("no primary serves some of the slots")] * len(requests)
+        client = self._clients[address]
+        client.setup = [("CLIENT", "NO-TOUCH", "ON")]  # Reading a key back is no use of it.
         try:
-            replies = in_database(self._clients[address], database, requests, timeout_s=_TIMEOUT_S)
+            replies = in_database(client, database, requests, timeout_s=_TIMEOUT_S)
         except AdminError as error:
             if not retry.is_transient(error):
                 raise

@@ -63,14 +63,17 @@ def without_expired_fields(record: HashRecord, now_ms: int) -> HashRecord:
     return HashRecord(fields, record.encoding, expiries)
 
 
-def write_request(key: KeyRecord, rdb_version: int, *, replace: bool) -> Request:
-    """Returns the command that creates the key. Without `replace`, it leaves an existing key alone."""
+def write_request(key: KeyRecord, rdb_version: int, usage: Request, *, replace: bool) -> Request:
+    """Returns the command that creates the key. Without `replace`, it leaves an existing key alone.
+
+    `usage` holds RESTORE's option for the key's LFU counter or idle time, if any.
+    """
     record = key.record
-    if type(record) is bytes:
+    if type(record) is bytes and not usage:
         request: Request = (b"SET", key.key, record) if replace else (b"SET", key.key, record, b"NX")
         return (*request, b"PXAT", key.expire_ms) if key.expire_ms else request
     payload = dump_payload(record, compress=False, version=rdb_version)
-    request = (b"RESTORE", key.key, key.expire_ms, payload, b"ABSTTL")
+    request = (b"RESTORE", key.key, key.expire_ms, payload, b"ABSTTL", *usage)
     return (*request, b"REPLACE") if replace else request
 
 
@@ -95,7 +98,7 @@ def read_requests(key: KeyRecord) -> tuple[Request, ...]:
 
 
 def commands(key: KeyRecord) -> list[str]:
-    """Returns the names of the commands in write_request() and read_requests()."""
+    """Returns the names of the commands that write_request() and read_requests() cannot do without."""
     reads = (name.decode() for name, *_ in read_requests(key) if isinstance(name, bytes))
     return ["SET" if type(key.record) is bytes else "RESTORE", *reads]
 

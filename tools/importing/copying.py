@@ -129,10 +129,12 @@ class Copy:
         writers.clear(frozenset().union(*feeds))
         writers.set_libraries(survey.libraries)
         passes = Passes(inputs, survey, target, writers)
+        writers.count_as_use(counts=False)
         with self._pass("copying", inputs) as stage:
             passes.write(stage, replace=True)
         with self._pass("verifying", inputs) as stage:
             found = passes.compare(stage)
+        writers.count_as_use(counts=True)
         writers.require_no_evictions()
         for kind, keys in (("missing", found.missing), ("different", found.different)):
             if keys.count:

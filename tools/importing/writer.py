@@ -157,6 +157,10 @@ class Writers(Sender):
 
         return wait
 
+    def count_as_use(self, *, counts: bool) -> None:
+        """Sets whether the next commands update LFU counters and idle times, where the user may."""
+        self.each(lambda client: client.pipeline([("CLIENT", "NO-TOUCH", "OFF" if counts else "ON")]))
+
     def replay(self, batches: Sequence[Sequence[Batch]]) -> None:
         """Applies writes of the source, given for each shard."""
         for future in [self._submit(at, partial(_replay, some)) for at, some in enumerate(batches) if some]:

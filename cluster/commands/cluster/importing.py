@@ -116,6 +116,7 @@ def _apply(ctx: Context, database: int, commands: list[list[bytes]]) -> list[Rep
     """Runs the commands on all stored keys, even expired ones. They are propagated instead of the request."""
     server = ctx.server
     session = Session(0, "", "", lambda _: None, lambda: None, 0, kind=Kind.PRIMARY, user="(superuser)")
+    session.no_touch = ctx.session.no_touch
     session.context = Context(server, session)
     session.context.select(database)
     ctx.propagate_instead([])

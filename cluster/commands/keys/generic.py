@@ -205,9 +205,11 @@ def _source(ctx: Context, key: bytes) -> KeyEntry:
 
 def _put_moved(target: Keyspace, key: bytes, entry: KeyEntry) -> None:
     """Finishes RENAME or MOVE: stores the record removed from the old key under `key` in the `target`
-    database, keeping its value, expiry, LFU counter and hash field expiries.
+    database, keeping its value, expiry, access time, LFU counter and hash field expiries.
     """
     put_new(target, key, value_in(entry), expiry_of(entry))
+    if not target.touches:
+        target.set_access(key, entry.access_ms)
     if entry.frequency != INITIAL_FREQUENCY:
         target.set_frequency(key, entry.frequency)
 
