@@ -28,14 +28,22 @@ class Feed:
     not drop the connection for exceeding its output buffer limit while the snapshot is being written.
 
     With `locate`, which returns the shard's current primary, that thread resumes a broken stream by PSYNC.
+    With `keeps_id`, it does not follow the stream into a new history, as after a failover.
     `error` is set when the feed has ended for good.
     """
 
-    def __init__(self, address: Address, access: Access, locate: Callable[[], Address] | None = None) -> None:
+    def __init__(
+        self,
+        address: Address,
+        access: Access,
+        locate: Callable[[], Address] | None = None,
+        *,
+        keeps_id: bool = False,
+    ) -> None:
         self.id, self.offset, self.snapshot_bytes = "", 0, 0
         self.error: Exception | None = None
         self.is_streaming = self.is_copied = False
-        self._access, self._locate = access, locate
+        self._access, self._locate, self._keeps_id = access, locate, keeps_id
         self._connection = SnapshotConnection(address, access)
         with temporary_space("the source's snapshot"):
             self._snapshot, self._spool = tempfile.TemporaryFile(), Spool()  # noqa: SIM115
@@ -122,7 +130,7 @@ class Feed:
                 if not is_unavailable(error):
                     raise
                 continue
-            if new_id is None:
+            if new_id is None or (self._keeps_id and new_id != self.id):
                 raise UnreachableError(f"{show(self.address)} cannot continue the replication stream")
             self.id, self.is_streaming = new_id, True
             return

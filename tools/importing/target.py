@@ -23,6 +23,8 @@ class ImportTarget:
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
         self.failures = 0
+        self.is_source_open: Callable[[], bool] = lambda: False
+        """While the source accepts writes, a wait for the target's replicas has no limit."""
         entry = nodes.client(nodes.entry)
         if not nodes.is_cluster and (wrong_port := hidden_cluster(entry) or sentinel_port(entry)):
             raise AdminError(wrong_port)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -16,7 +17,7 @@ from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import AdminError, Arg, Client, Encoded, ServerError, checked, info, show
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
 from starling.tools.admin.migration.retry import RETRY_S, UnstableClusterError, is_transient
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.backup import functions
@@ -31,10 +32,17 @@ _COMMANDS_PER_REQUEST = 1000
 _BYTES_PER_REQUEST = 256 << 10
 Batch: TypeAlias = tuple[int, Sequence[Sequence[Arg]]]
 """A database, and commands for it."""
+_PROBE: list[Batch] = [(0, [(b"DBSIZE",)])]
+_NOT_RUN = ("NOREPLICAS Not enough good replicas", "NOREPLICAS What this node holds")
+"""Unlike the timeout of an acknowledgment, these replies mean that a request has changed nothing."""
+
+
+class ReplicaLagError(WaitTimeoutError):
+    """The target's replicas have not caught up in time, while the source refused writes."""
 
 
 class Writers(Sender):
-    """Sends commands with CLUSTER IMPORTAPPLY. It never repeats one, because most are not idempotent.
+    """Sends commands with CLUSTER IMPORTAPPLY. It never runs one twice, because most are not idempotent.
 
     Shards are numbered in slot order, and `owners` has the number for each slot. Each has its own thread.
     """
@@ -66,6 +74,34 @@ class Writers(Sender):
         """Runs `work` for all primaries at once."""
         return [future.result() for future in [self._submit(at, work) for at in range(len(self.shards))]]
 
+    def _send(self, number: int, batches: Sequence[Batch]) -> Callable[[], list[Any]]:
+        """Returns a function that waits for the replies, and for the replicas that a shard needs to write."""
+        exchange = _Exchange(batches)
+        sent = self._submit(number, exchange.send)
+
+        def again() -> str:
+            self.require_same_shards()
+            # One request goes first, because the refusals could end in the middle of a pipeline.
+            return self._submit(number, lambda each: exchange.send(each, 1) or exchange.send(each)).result()
+
+        def wait() -> list[Any]:
+            if refusal := sent.result():
+                if not self._target.is_source_open():
+                    raise UnstableClusterError(refusal)
+                self._await_replicas(again)
+            return exchange.replies
+
+        return wait
+
+    def _await_replicas(self, missing: Callable[[], str]) -> None:
+        if self._target.is_source_open():
+            wait_until("the target", missing, math.inf, say)
+            return
+        try:
+            wait_until("the target", missing, RETRY_S, say)
+        except WaitTimeoutError as error:
+            raise ReplicaLagError(str(error)) from error
+
     # Stages
 
     def stages(self) -> list[str]:
@@ -87,7 +123,7 @@ class Writers(Sender):
             return ""
 
         for number in range(len(self.shards)) if numbers is None else numbers:
-            wait_until("the target", partial(refusal, number), RETRY_S, say)
+            self._await_replicas(partial(refusal, number))
 
     def begin(self) -> None:
         """Empties the shards, and takes over from any other run."""
@@ -105,7 +141,8 @@ class Writers(Sender):
 
     def require_import(self) -> None:
         """Raises AdminError unless all shards are still copying for this run."""
-        self.each(partial(_exchange, [(0, [(b"DBSIZE",)])]))
+        for wait in [self._send(number, _PROBE) for number in range(len(self.shards))]:
+            wait()
 
     def holds_import(self) -> bool:
         """Returns whether any shard is still copying for this run. No shard can have opened then."""
@@ -120,19 +157,28 @@ class Writers(Sender):
         if self.each(_evictions) != self._evictions:
             raise AdminError("the target has evicted keys; raise its maxmemory")
 
-    def wait_for_replicas(self) -> None:
-        """Returns once any node that could take over has everything, whatever `cluster-write-acks` is."""
+    def replica_lag(self) -> str:
+        """Names a shard with a replica that does not catch up in a moment, or returns ""."""
+        wanted = {shard.primary: len(shard.replicas) for shard in self.shards}
+        counts = self.each(lambda client: client.call("WAIT", wanted[client.address], _WAIT_MS))
+        for address, count in zip(wanted, counts, strict=True):
+            if count < wanted[address]:
+                self.require_same_shards()  # That replica may have been marked as failed by now.
+                return f"a replica of {show(address)} lags behind"
+        return ""
+
+    def wait_for_replicas(self, follow: Callable[[], object] = lambda: None) -> None:
+        """Returns once any node that could take over has everything, whatever `cluster-write-acks` is.
+
+        Meanwhile, `follow` applies the source's new writes.
+        """
 
         def lagging() -> str:
-            wanted = {shard.primary: len(shard.replicas) for shard in self.shards}
-            counts = self.each(lambda client: client.call("WAIT", wanted[client.address], _WAIT_MS))
-            for address, count in zip(wanted, counts, strict=True):
-                if count < wanted[address]:
-                    self.require_same_shards()  # That replica may have been marked as failed by now.
-                    return f"a replica of {show(address)} lags behind"
-            return ""
+            if lag := self.replica_lag():
+                follow()
+            return lag
 
-        wait_until("the target", lagging, RETRY_S, say)
+        self._await_replicas(lagging)
 
     def save(self) -> None:
         """Returns once all nodes have their keys and their stage on disk, if they persist at all."""
@@ -146,13 +192,11 @@ class Writers(Sender):
         for number, request in zip(numbers, requests, strict=True):
             groups[number].append(request)
         sent = {
-            number: self._submit(number, partial(_exchange, [(database, group)]))
-            for number, group in enumerate(groups)
-            if group
+            number: self._send(number, [(database, group)]) for number, group in enumerate(groups) if group
         }
 
         def wait() -> list[Any]:
-            replies = {number: iter(future.result()) for number, future in sent.items()}
+            replies = {number: iter(receive()) for number, receive in sent.items()}
             return [*map(next, map(replies.__getitem__, numbers))]
 
         return wait
@@ -163,8 +207,8 @@ class Writers(Sender):
 
     def replay(self, batches: Sequence[Sequence[Batch]]) -> None:
         """Applies writes of the source, given for each shard."""
-        for future in [self._submit(at, partial(_replay, some)) for at, some in enumerate(batches) if some]:
-            future.result()
+        for some, wait in [(some, self._send(at, some)) for at, some in enumerate(batches) if some]:
+            _check_replay(some, wait())
 
     def set_libraries(self, wanted: functions.Libraries) -> None:
         loads = [(b"FUNCTION", b"LOAD", code) for code in wanted.values()]
@@ -187,12 +231,12 @@ class Writers(Sender):
                     self._run(number, index, [(b"UNLINK", key) for key in keys if key_slot(key) in slots])
 
     def _run(self, number: int, database: int, commands: Sequence[Request]) -> list[Any]:
-        return checked(self._submit(number, partial(_exchange, [(database, commands)])).result())
+        return checked(self._send(number, [(database, commands)])())
 
 
 def _probe(client: Client) -> None:
     try:
-        _exchange([(0, [(b"DBSIZE",)])], client)
+        client.call_all([*_requests(*_PROBE[0])])
     except ServerError as error:
         # A full shard does not say whose import it has, but no run can get past require_import() there.
         if error.code != "OOM" or info(client, "cluster").get("import_stage") != COPYING:
@@ -203,29 +247,45 @@ def _evictions(client: Client) -> str:
     return info(client, "stats")["evicted_keys"]
 
 
-def _replay(batches: Sequence[Batch], client: Client) -> None:
+def _check_replay(batches: Sequence[Batch], replies: list[Any]) -> None:
     """The writes succeeded on the source, so an error means that the data differs."""
     commands = chain.from_iterable(some for _, some in batches)
-    for argv, reply in zip(commands, _exchange(batches, client), strict=True):
+    for argv, reply in zip(commands, replies, strict=True):
         if isinstance(reply, ServerError):
             start = " ".join(quote_key(arg) for arg in argv[:2] if isinstance(arg, bytes))
             raise AdminError(f"the target cannot apply a write of the source ({start}): {reply.reply}")
 
 
-def _exchange(batches: Iterable[Batch], client: Client) -> list[Any]:
-    pipeline = [
-        request
-        for database, commands in batches
-        for at in range(0, len(commands), _COMMANDS_PER_REQUEST)
-        for request in _requests(database, commands[at : at + _COMMANDS_PER_REQUEST])
-    ]
-    replies = [*chain.from_iterable(checked(client.pipeline(pipeline)))]
-    if hiredis.ReplyError not in set(map(type, replies)):
-        return replies
-    return [
-        ServerError(client.address, str(each)) if type(each) is hiredis.ReplyError else each
-        for each in replies
-    ]
+class _Exchange:
+    """The commands for one shard, and their replies so far."""
+
+    def __init__(self, batches: Iterable[Batch]) -> None:
+        self.replies: list[Any] = []
+        self._unsent: Iterable[Encoded] = (
+            request
+            for database, commands in batches
+            for at in range(0, len(commands), _COMMANDS_PER_REQUEST)
+            for request in _requests(database, commands[at : at + _COMMANDS_PER_REQUEST])
+        )
+
+    def send(self, client: Client, count: int | None = None) -> str:
+        """Sends the next `count` requests, or all. Returns why the last were not run, or "".
+
+        A refusal before an accepted request is an error, because the order is lost.
+        """
+        requests, refusal = [*self._unsent], ""
+        results = client.pipeline(requests[:count])
+        while results and isinstance(results[-1], ServerError) and results[-1].reply.startswith(_NOT_RUN):
+            refusal = str(results.pop())
+        self._unsent = requests[len(results) :]
+        replies = [*chain.from_iterable(checked(results))]
+        if hiredis.ReplyError in set(map(type, replies)):
+            replies = [
+                ServerError(client.address, str(each)) if type(each) is hiredis.ReplyError else each
+                for each in replies
+            ]
+        self.replies += replies
+        return refusal
 
 
 def _requests(database: int, commands: Sequence[Sequence[Arg]]) -> Iterator[Encoded]:
