@@ -145,11 +145,7 @@ Rehearse = Annotated[
 ]
 SourceTimeout = Annotated[
     int,
-    typer.Option(
-        min=0,
-        help="Seconds to wait for a node of the source that fails. The import of a whole server into an "
-        "unsharded cluster does not wait.",
-    ),
+    typer.Option(min=0, help="Seconds to wait for a node of the source that fails."),
 ]
 ReplicateFrom = Annotated[
     str | None,
@@ -224,7 +220,7 @@ def import_(
             if upstream and not can_replicate:
                 raise AdminError("--replicate-from applies only to a whole server and an unsharded target")
             if can_replicate and not rehearse:
-                run = Import(source, target, upstream, with_settings=with_settings)
+                run = Import(source, target, upstream, timeout_s=timeout, with_settings=with_settings)
             else:
                 run = Move(source, target, MoveOptions(database, rehearse, with_settings, yes, timeout))
             run.run(partial(confirm, yes=yes))

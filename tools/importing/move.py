@@ -41,7 +41,7 @@ from starling.tools.importing.source import (
 from starling.tools.importing.source_shards import SourceShards
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import WriteLimit
-from starling.tools.importing.writer import Writers
+from starling.tools.importing.writer import ReplicaLagError, Writers
 from starling.tools.output import say
 
 _T = TypeVar("_T")
@@ -98,6 +98,7 @@ class Move:
             self._limit = WriteLimit(
                 self._source, shard_ids, self._options.database, forces_rewrite=self._entry.forces_rewrite
             )
+            self._target.is_source_open = lambda: not (self._limit.may_be_closed or self._may_be_open)
             self._prepare(confirm)
             self._target.despite_failovers(partial(self._attempt, confirm))
         if not self._options.rehearse:
@@ -250,6 +251,10 @@ class Move:
                     raise
                 say(f"Waiting for the source: {error}")
                 time.sleep(self._failures * _FOLLOW_S)
+            except ReplicaLagError as error:
+                if not self._target.is_source_open():
+                    raise
+                say(f"The source accepts writes again, and the switch is postponed: {error}")
 
     def _connect(self, copy: Copy) -> None:
         """Gives each source shard a feed. Raises SourceUnavailableError while one is about to resume."""
@@ -278,7 +283,8 @@ class Move:
         }
         copy.drain(ends, writers)
         writers.require_import()
-        writers.wait_for_replicas()
+        if not self._target.is_source_open():
+            writers.wait_for_replicas()
         return [*sources.values()]
 
     def _verify(self, copy: Copy, writers: Writers) -> int:
@@ -295,6 +301,7 @@ class Move:
         copy.catch_up(drain)
         # Only now is it known whether the data fits into the source's maxmemory.
         self._settings.copy_before_switch(writers.clients[0].address, DIRECTIVE)
+        writers.wait_for_replicas(drain)
         writers.save()  # The save during the pause then has little left to write, if there is an AOF.
         keys = self._verify(copy, writers)
         copy.catch_up(drain)
@@ -309,8 +316,9 @@ class Move:
 
         if self._options.yes:
             wait_until("the source", obstacle, self._options.timeout_s, say)
+            writers.wait_for_replicas(drain)
         else:
-            self._await_operator(copy, drain, obstacle)
+            self._await_operator(copy, drain, lambda: obstacle() or writers.replica_lag())
         self._switch(copy, writers)
 
     def _await_operator(self, copy: Copy, drain: Callable[[], object], obstacle: Callable[[], str]) -> None:
@@ -339,7 +347,7 @@ class Move:
 
     def _end_rehearsal(self, copy: Copy, writers: Writers, keys: int) -> None:
         pause_s = timed(self._source.refresh) + timed(partial(self._verify, copy, writers))
-        pause_s += timed(writers.require_same_shards) + timed(writers.save)
+        pause_s += timed(writers.require_same_shards) + timed(writers.replica_lag) + timed(writers.save)
         writers.step("ABORT")
         writers.wait_for_replicas()
         writers.save()

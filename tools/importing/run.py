@@ -35,6 +35,7 @@ from starling.tools.backup.snapshot import Position
 from starling.tools.importing import checks
 from starling.tools.importing.copying import Copy
 from starling.tools.importing.feed import Feed
+from starling.tools.importing.outages import Outages
 from starling.tools.importing.proof import COPYING_AGAIN, Proof
 from starling.tools.importing.sentinels import QUORUM_RAISE
 from starling.tools.importing.settings import SettingsCopy
@@ -57,11 +58,14 @@ class Import:
         target: ImportTarget,
         upstream: Address | None,
         *,
+        timeout_s: int,
         with_settings: bool = False,
     ) -> None:
         self._source = source
         self._target, self._nodes = target, target.nodes
         self._upstream = upstream
+        self._outages = Outages(source, timeout_s)
+        target.is_source_open = lambda: not source.is_fenced
         self._settings = SettingsCopy(target.nodes.access, say, is_wanted=with_settings)
         self._has_begun = self._has_ended = self._is_undone = False
 
@@ -85,7 +89,7 @@ class Import:
         self._check(confirm)
         self._settings.copy_before_switch(self._shard().primary, USER)
         try:
-            self._target.despite_failovers(self._attempt)
+            self._target.despite_failovers(partial(self._outages.repeat, self._attempt))
         finally:
             with suppress(AdminError):  # Another run may have switched meanwhile.
                 self._source.is_fenced = self._replicates_target(self._source.info("replication"))
@@ -170,17 +174,21 @@ class Import:
                     checks.require_replaceable(self._target, key_count(source.info("keyspace")))
                 self._start(writers)
         with closing(Copy(self._target, blame=source.blamed, forwards_functions=True)) as copy:
-            feed = copy.feeds[ALL_SLOTS] = Feed(source.client.address, source.access)
+            address = source.client.address
+            feed = copy.feeds[ALL_SLOTS] = Feed(address, source.access, lambda: address, keeps_id=True)
             snapshots = copy.receive()
             with closing(Writers(self._target)) as writers:
+                follow = partial(self._outages.repeat, partial(self._drain, copy, writers), feed)
                 with self._started(feed, writers):
                     copy.write(snapshots, writers)
-                    copy.catch_up(partial(self._drain, copy, writers))
+                    copy.catch_up(follow)
+                    writers.wait_for_replicas(follow)
                     # Only now is it known whether the data fits into the source's maxmemory.
                     self._settings.copy_before_switch(writers.clients[0].address, DIRECTIVE)
                     with source.blamed():
                         source.sentinels.discover(source.client)
-                    copy.catch_up(partial(self._drain, copy, writers))
+                    copy.catch_up(follow)
+                    writers.wait_for_replicas(follow)
                     writers.require_no_evictions()
                     with source.blamed():  # The switch begins with this first change on the source's side.
                         source.sentinels.disarm(source.client)
@@ -206,7 +214,7 @@ class Import:
     def _start(self, writers: Writers) -> None:
         """Empties the target, so that no other run can end its import. Only then is unfencing safe."""
         writers.begin()
-        self._has_begun = True
+        self._has_begun, self._is_undone = True, False
         if self._source.is_fenced:
             self._source.unfence(say)
 
@@ -214,7 +222,8 @@ class Import:
         """Applies the stream up to the source's current offset."""
         feed = copy.feeds[ALL_SLOTS]
         copy.drain({ALL_SLOTS: Position(feed.id, self._source.offset(feed.id))}, writers)
-        writers.wait_for_replicas()
+        if self._source.is_fenced:
+            writers.wait_for_replicas()
 
     def _switch(self, copy: Copy, writers: Writers) -> None:
         source, primary, began_s = self._source, writers.clients[0], time.monotonic()

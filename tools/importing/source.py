@@ -150,7 +150,7 @@ class Source:
         """Returns the replication offset. Raises AdminError if the server has another history by now."""
         fields = self.info("replication")
         if fields["master_replid"] != replication_id:
-            raise AdminError("the source has restarted or failed over")
+            raise SourceUnavailableError("the source has restarted or failed over")
         return int(fields["master_repl_offset"])
 
     def pause(self, duration_ms: int) -> None:

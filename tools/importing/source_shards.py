@@ -146,7 +146,7 @@ class SourceShards:
                 )
                 if fields["role"] != "master" or fields["loading"] != "0":
                     raise UnreachableError(f"{show(address)} is not a serving primary")
-                _require_data(address, self._last_read.get(slots, fields), fields)
+                require_data(address, self._last_read.get(slots, fields), fields)
         self._last_read = found
         return found
 
@@ -183,7 +183,7 @@ class SourceShards:
         return found
 
 
-def _require_data(address: Address, before: dict[str, str], now: dict[str, str]) -> None:
+def require_data(address: Address, before: dict[str, str], now: dict[str, str]) -> None:
     """Keeps a shard that has lost its data from replacing the target's copy, which may be the only one."""
     is_continued = before["run_id"] == now["run_id"] or before["master_replid"] == now["master_replid2"]
     if not is_continued and 2 * key_count(now) < key_count(before):

@@ -219,7 +219,7 @@ def test_the_import_outlasts_a_failover_of_the_target(step, old, target, starlin
 def test_the_source_is_killed_before_and_after_the_switch(old, target, starling, before):
     old.run("SAVE")
     before("CLIENT PAUSE", old.kill)
-    assert "run again" in starling("import", old.address, target.address, "--yes", code=3)
+    assert "run again" in starling("import", old.address, target.address, "--yes", "--timeout", "0", code=3)
     old.start()
     assert not target.accepts_writes()
     before("CLUSTER IMPORT COMPLETE", lambda: (old.kill(), old.start()))
