@@ -172,11 +172,13 @@ def _check_restore_token(ctx: Context, key: bytes, token: bytes) -> None:
 
 
 def _set_lru_or_lfu(ctx: Context, key: bytes, options: _Options) -> None:
-    """Applies RESTORE's FREQ option under an LFU eviction policy, and its IDLETIME option otherwise."""
-    if is_lfu_policy(ctx.server.options.maxmemory_policy):
-        if options.frequency >= 0:
-            ctx.db.set_frequency(key, options.frequency)
-    elif options.idle_s >= 0:
+    """Applies RESTORE's FREQ or IDLETIME option.
+
+    A counter is kept under any policy, because imports and restores set the policy after the keys.
+    """
+    if options.frequency >= 0:
+        ctx.db.set_frequency(key, options.frequency)
+    elif not is_lfu_policy(ctx.server.options.maxmemory_policy):
         ctx.db.set_access(key, ctx.clock.monotonic_ms() - min(options.idle_s, _INT64_MAX // 1000) * 1000)
 
 

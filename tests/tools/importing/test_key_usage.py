@@ -81,3 +81,10 @@ def test_strings_still_reach_a_server_without_restore(old, launch, starling, tmp
     old.run("CONFIG SET maxmemory-policy allkeys-lfu", "SET small 1", "SETRANGE large 900000 x")
     starling("backup", old.address, tmp_path / "backup")
     assert "verified 2 keys" in starling("restore", hosted.address, tmp_path / "backup", "--yes")
+
+
+def test_counters_are_kept_if_the_policy_arrives_after_the_keys(old, new, starling):
+    fill(old, "FREQ")
+    new.run("CONFIG SET maxmemory-policy noeviction")
+    starling("import", old.address, new.address, "--yes", "--database", "0")
+    assert new.run("CONFIG SET maxmemory-policy allkeys-lfu", "OBJECT FREQ 1") == 50
