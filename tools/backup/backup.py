@@ -7,6 +7,7 @@ all snapshots have started. Later failovers and reshards do not change a snapsho
 
 from __future__ import annotations
 
+import errno
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
@@ -73,7 +74,11 @@ class Backup:
                     manifest.shared_sha256 = sha256(data).hexdigest()
                 folder.finish(manifest)
         except OSError as error:
-            raise AdminError(f"cannot write the backup to {path}: {error.strerror or error}") from error
+            is_full = error.errno in (errno.ENOSPC, errno.EDQUOT)
+            advice = ". Free some space there, or choose another directory" if is_full else ""
+            raise AdminError(
+                f"cannot write the backup to {path}: {error.strerror or error}{advice}"
+            ) from error
         self._report(path, manifest, copies)
         return manifest
 

@@ -349,7 +349,7 @@ def test_a_full_disk_leaves_nothing_behind(failing, server, starling, tmp_path, 
 
     where = at(server().port)
     monkeypatch.setattr(os, "fsync", fsync)
-    assert "No space left on device" in starling("backup", where, tmp_path / "backup", code=1)
+    assert "No space left on device. Free some" in starling("backup", where, tmp_path / "backup", code=1)
     assert not names(tmp_path / "backup")
 
 
