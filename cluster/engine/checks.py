@@ -328,7 +328,11 @@ def check_disk_errors(server: Server, request: Request) -> Reply:
 
 def check_min_replicas(server: Server, request: Request) -> Reply:
     options = server.options
-    if server.lacks_in_sync_replicas and not is_unused(server):
+    if (
+        server.lacks_in_sync_replicas
+        and not is_unused(server)
+        and request.entry.name != "cluster|importapply"
+    ):
         # A script cannot wait at its first write, and if it got stuck, no replica could sync any more.
         may_write = request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
         if may_write and server.awaits_in_sync_replicas:

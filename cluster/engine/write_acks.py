@@ -160,6 +160,8 @@ class WriteAcks:
         is_client = session.kind is _NORMAL or session.kind is _PUBSUB
         if not is_client or self._replication.primary is not None:
             return None
+        if session.last_command == "cluster|importapply" and self._server.import_stage.name:
+            return None  # A failover discards an unfinished copy, and CLUSTER IMPORT COMPLETE does wait.
         self._update_slot_ownership(now_ms)
         if self._was_without_slots() and is_unused(self._server):
             return None

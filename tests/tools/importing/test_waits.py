@@ -176,3 +176,22 @@ def test_a_server_that_was_replaced_is_not_switched(is_demoted, old, new, run, a
     after_copy(fail_over)
     assert f"has failed over to {successor.address}" in run(code=3)
     assert not new.accepts_writes()
+
+
+def test_the_copy_advances_without_the_acknowledgments_that_clients_need(
+    old, new, run, replica, after_copy, on_messages
+):
+    def write():
+        old.run("INCR a")
+
+    def stall():
+        new.run("CONFIG SET cluster-write-acks 2 cluster-write-acks-timeout-ms 200")
+        replica.pause()
+        write()
+        on_messages(
+            writer, write, write, lambda: (new.run("CONFIG SET cluster-write-acks 0"), replica.resume())
+        )
+
+    after_copy(stall)
+    assert "Trying again" not in run(*BY_LIMIT)
+    assert new.run("GET a") == b"4"
