@@ -15,7 +15,7 @@ cdef class FileReader:
     cdef public int database, version
     cdef public bytes pending_producers
     cdef public list skipped_modules
-    cdef public dict template_sizes
+    cdef public dict templates
     cdef public set importing_slots
     cdef object _crc, _on_unsupported, _read_value, _read_large, _large
 

@@ -54,7 +54,7 @@ class FileReader:
     `checksum` False the final CRC is not verified, as with `rdbchecksum no`. `version` is the RDB version,
     or 0 before the header has arrived. `database` is the index of the currently selected database.
     `pending_producers` is the idempotency state of the stream that comes next, if any (see producers.py).
-    `template_sizes` has the hash templates so far. `relaxed` accepts unknown versions.
+    `templates` has the hash templates so far. `relaxed` accepts unknown versions.
 
     A key whose type Starling cannot hold raises UnsupportedKey. If `on_unsupported` is given, it receives
     that error instead, and the key is skipped if its layout is known. Module data that belongs to no key is
@@ -87,7 +87,7 @@ class FileReader:
         self.version = 0
         self.skipped_modules: list[str] = []
         self.importing_slots: set[int] = set()
-        self.template_sizes: Templates = {}
+        self.templates: Templates = {}
         self._on_unsupported = on_unsupported
         self._keeps_importing = keeps_importing
         self._skips_values = skips_values
@@ -240,7 +240,7 @@ class FileReader:
                 return None
             elif self._skips_values:
                 source.skip_string()
-                _skip_value(source, code, self.template_sizes)
+                _skip_value(source, code, self.templates)
                 return None
             else:
                 key, record = source.string(), self._value(source, code)
@@ -263,7 +263,7 @@ class FileReader:
             value = self._read_value(source, kind)
             if value is not None:
                 return value if len(value) or kind in codes.STREAMS else None
-        record = read_record(source, kind, self.template_sizes)
+        record = read_record(source, kind, self.templates)
         if self.pending_producers and isinstance(record, StreamRecord):
             attach_producers(record, self.pending_producers)
         self.pending_producers = b""
@@ -275,7 +275,7 @@ class FileReader:
         if foreign.is_foreign(kind, self.version):
             name = foreign.skip_value(source, kind)
         else:
-            _skip_value(source, kind, self.template_sizes)
+            _skip_value(source, kind, self.templates)
         refusal = UnsupportedKey(self._base + self._mark, self.database, key, name)
         if self._on_unsupported is None:
             raise refusal
@@ -319,7 +319,7 @@ class FileReader:
             case codes.VALKEY_SLOT_IMPORT if self.version >= versions.VALKEY_9:
                 self._read_slot_import(source)
             case codes.HASH_TEMPLATE if versions.has_templates(self.version):
-                read_template(source, self.template_sizes)
+                read_template(source, self.templates)
             case codes.MODULE_AUX:
                 name = foreign.skip_module_aux(source)
                 if name not in self.skipped_modules and len(self.skipped_modules) < _MODULES_MAX:

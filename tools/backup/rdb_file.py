@@ -158,7 +158,7 @@ class RdbFile:
                 start = header + bytes((codes.SELECT,)) + encode_length(reader.database)
                 before, base = reader, self.offset - len(start)
                 reader = FileReader(checksum=False, on_unsupported=unsupported.append)
-                reader.importing_slots, reader.template_sizes = before.importing_slots, before.template_sizes
+                reader.importing_slots, reader.templates = before.importing_slots, before.templates
                 reader.feed(start)
         if self.offset < self.size:
             raise CorruptPayload("bytes left over after the end")
