@@ -123,7 +123,7 @@ class LargeKey:
 
 def large_key_at(descriptor: int, header: bytes, offset: int, database: int) -> LargeKey | None:
     """Returns the key whose record starts at `offset`, or None if the record cannot be read in pieces."""
-    cursor = _Cursor(descriptor, versions.parse_header(header), offset)
+    cursor = _Cursor(descriptor, versions.parse_header(header, relaxed=True), offset)
     return cursor.parse(partial(_key_header, database, cursor))
 
 

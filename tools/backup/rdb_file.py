@@ -40,6 +40,8 @@ class UnreadableFileError(AdminError):
 
 
 def _check_header(path: Path, start: bytes) -> None:
+    if start.startswith(versions.COMPRESSED_MAGIC):
+        raise UnreadableFileError(path, versions.COMPRESSED)
     if len(start) < versions.HEADER_BYTES or not versions.may_be_header(start[: versions.HEADER_BYTES]):
         raise UnreadableFileError(path, "not an RDB file")
 
@@ -63,7 +65,7 @@ class RdbFile:
     """An RDB file that can be read several times. Its checksum is left to checked_sha256().
 
     `offset` is how far the current pass has come. `skipped_modules` names the module data that belongs to no
-    key, such as search indexes.
+    key, such as search indexes. `relaxed` accepts unknown RDB versions.
 
     Large values need random access, so a gzipped file is expanded into an anonymous temporary file, to which
     `size` and `offset` then refer.
@@ -76,6 +78,7 @@ class RdbFile:
         self.path = path
         self.size = status.st_size
         self.offset = 0
+        self.relaxed = False
         self.skipped_modules: set[str] = set()
         self._identity = _identity(status)
         self._expanded: IO[bytes] | None = None
@@ -134,7 +137,7 @@ class RdbFile:
     def _parts(self, file: BinaryIO) -> Iterator[Part]:
         unsupported: list[UnsupportedKey] = []
         header = file.read(versions.HEADER_BYTES)
-        reader = FileReader(checksum=False, on_unsupported=unsupported.append)
+        reader = FileReader(checksum=False, relaxed=self.relaxed, on_unsupported=unsupported.append)
         reader.feed(header)
         base = self.offset = 0  # `base` is the file offset that corresponds to the reader's offset 0.
         while not reader.is_done:
@@ -157,7 +160,7 @@ class RdbFile:
                 # Continue after the large value with a new reader that is in the same database.
                 start = header + bytes((codes.SELECT,)) + encode_length(reader.database)
                 before, base = reader, self.offset - len(start)
-                reader = FileReader(checksum=False, on_unsupported=unsupported.append)
+                reader = FileReader(checksum=False, relaxed=self.relaxed, on_unsupported=unsupported.append)
                 reader.importing_slots, reader.templates = before.importing_slots, before.templates
                 reader.feed(start)
         if self.offset < self.size:

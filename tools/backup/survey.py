@@ -64,6 +64,7 @@ class Survey:
     def run(self, stage: Stage) -> None:
         """Raises AdminError if a file is damaged."""
         for file in self._inputs.files:
+            file.rdb.relaxed = self._target.accepts_unknown_rdb
             file.check()
             before = self._number
             try:

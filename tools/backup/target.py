@@ -46,6 +46,7 @@ class Target:
         self.string_limit = request_limit(clients, ["proto-max-bulk-len"])
         self.request_limit, self.reply_limit = request_limit(clients), reply_limit(clients)
         self.may_compress_lists = any(config(client, "list-compress-depth") != "0" for client in clients)
+        self.accepts_unknown_rdb = all(config(client, "rdb-version-check") == "relaxed" for client in clients)
         # The monotonic clock is the base, because a jump of our wall clock would drop live keys.
         self._clock_ahead_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
         with suppress(ServerError):

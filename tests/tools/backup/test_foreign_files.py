@@ -12,6 +12,7 @@ from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.tools.backup.large_key import LargeKey
 from starling.tools.backup.rdb_file import RdbFile
+from tests.support.server_process import STARLING
 from tests.tools.backup.helpers import FAR_MS, assert_equal, at, commands, contents, fill
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
@@ -59,6 +60,22 @@ def test_the_template_hashes_of_redis_8_10_are_restored_after_a_large_key(server
     path.write_bytes(b"REDIS0015\xf2\x07\x01\x01f" + LARGE_KEY + b"\x20\x04user\x07\x01v" + END)
     starling("restore", at(target.port), path, "--yes")
     assert target.call("HGETALL", "user") == [b"f", b"v"]
+
+
+def test_the_target_decides_whether_an_unknown_version_is_read(launch, tmp_path, starling):
+    target, path = launch(STARLING), tmp_path / "dump.rdb"
+
+    def restore(data, code):
+        path.write_bytes(data + END)
+        return " ".join(starling("restore", at(target.port), path, "--yes", "--replace", code=code).split())
+
+    restore(b"VALKEY081" + LARGE_KEY, 0)
+    assert "RDB format version 82" in restore(b"VALKEY082" + LARGE_KEY, 1)
+    target.ok("CONFIG", "SET", "rdb-version-check", "relaxed")
+    assert "key 'new' in DB 0 has type 24" in restore(b"VALKEY082" + LARGE_KEY + b"\x18\x03new" + LARGE, 1)
+    assert "rdbcompression yes" in restore(b"VCS\x01", 1)
+    restore(b"VALKEY082" + LARGE_KEY + b"\x00\x01k\x01v", 0)
+    assert target.run("GET k") == b"$1\r\nv\r\n"
 
 
 def test_a_large_stream_may_have_counters_that_xsetid_refuses(server, tmp_path, starling):

@@ -10,7 +10,9 @@ from tests.tools.importing.sides import Side
 pytestmark = pytest.mark.e2e
 
 
-@pytest.mark.parametrize(("version", "check"), [(15, "strict")])
+@pytest.mark.parametrize(
+    ("version", "check"), [(15, "strict"), pytest.param(16, "relaxed", marks=pytest.mark.release)]
+)
 def test_template_hashes_arrive(version, check, launch, tmp_path, starling, before, monkeypatch):
     redis, receive = NewerRedis(launch, version), SnapshotConnection._receive
     monkeypatch.setattr(SnapshotConnection, "_receive", lambda *args: redis.translate(receive(*args)))
