@@ -25,7 +25,7 @@ def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: b
             return "it has no config file"
         copied = "" if is_forced else _copied_lines(client, server, is_requested=is_requested)
     except ServerError as error:
-        if error.code != "NOPERM":
+        if error.code not in ("NOPERM", "ERR"):  # ACL may be disabled by rename-command.
             raise
         copied = "" if is_forced or is_requested else "modules or users"
     return copied and (
