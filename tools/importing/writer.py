@@ -20,6 +20,7 @@ from starling.tools.admin.client import AdminError, Arg, Client, Encoded, Server
 from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
 from starling.tools.admin.migration.retry import RETRY_S, UnstableClusterError, is_transient
 from starling.tools.admin.migration.saving import await_save
+from starling.tools.admin.nodes.replicas import needed_replicas
 from starling.tools.backup import functions
 from starling.tools.backup.router import Request, Sender
 from starling.tools.importing.target import ImportTarget
@@ -160,11 +161,15 @@ class Writers(Sender):
     def replica_lag(self) -> str:
         """Names a shard with a replica that does not catch up in a moment, or returns ""."""
         wanted = {shard.primary: len(shard.replicas) for shard in self.shards}
+        if self._target.is_source_open():
+            # A failed replica is not listed. The copy advances without it, but the switch may need it.
+            for address, needed in zip(wanted, self.each(needed_replicas), strict=True):
+                wanted[address] = max(wanted[address], needed)
         counts = self.each(lambda client: client.call("WAIT", wanted[client.address], _WAIT_MS))
         for address, count in zip(wanted, counts, strict=True):
             if count < wanted[address]:
                 self.require_same_shards()  # That replica may have been marked as failed by now.
-                return f"a replica of {show(address)} lags behind"
+                return f"a replica of {show(address)} lags behind or is missing"
         return ""
 
     def wait_for_replicas(self, follow: Callable[[], object] = lambda: None) -> None:

@@ -195,3 +195,21 @@ def test_the_copy_advances_without_the_acknowledgments_that_clients_need(
     after_copy(stall)
     assert "Trying again" not in run(*BY_LIMIT)
     assert new.run("GET a") == b"4"
+
+
+@both_switches
+def test_the_switch_waits_for_the_replicas_that_writes_need(flags, old, new, run, after_copy, on_messages):
+    """The layout lists fewer replicas than that, as it does once one is marked as failed."""
+
+    def recover():
+        assert old.run("INCR a") == b":3\r\n"
+        new.run("CONFIG SET cluster-write-acks 0")
+
+    def fail():
+        new.run("CONFIG SET cluster-write-acks 3 cluster-write-acks-timeout-ms 200")
+        old.run("INCR a")
+        on_messages(writer, recover)
+
+    after_copy(fail)
+    assert "Trying again" not in run(*flags)
+    assert new.run("INCR a") == 4

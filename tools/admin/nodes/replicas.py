@@ -39,6 +39,11 @@ def missing(primary: Client) -> str:
     return f"{_describe_limits(limits)}, and in sync with it: {', '.join(map(str, ports)) or 'no replica'}"
 
 
+def needed_replicas(primary: Client) -> int:
+    """Returns how many replicas the primary needs to accept writes."""
+    return max(_limits(primary).values(), default=0)
+
+
 def _limits(primary: Client) -> dict[str, int]:
     """Returns the primary's `cluster-write-acks` and `min-replicas-to-write` by name, omitting those that are
     0 or unavailable.
