@@ -180,8 +180,8 @@ def test_a_file_that_cannot_be_written_does_not_stop_the_switch(switch, launch, 
 def test_saving_a_setting_leaves_the_server_able_to_start(kind, configured, starling):
     server = configured(kind, "include")
     outputs = [
-        starling("config", "set", server.address, "timeout", "999", "--save"),
-        starling("acl", "setuser", server.address, "other", "--save"),
+        starling("config", "set", server.address, "timeout", "999", "--save", code=1),
+        starling("acl", "setuser", server.address, "other", "--save", code=1),
     ]
     server.kill()
     server.start()

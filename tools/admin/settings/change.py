@@ -65,6 +65,8 @@ class Changes:
         """Why each node's config file must not be rewritten, judged before this series has added users."""
         self._opened = ExitStack()
         self._changed: set[Address] = set()
+        self._unsaved: set[Address] = set()
+        """The nodes whose file only --rewrite-config would have saved."""
         self._warnings: dict[str, None] = {}
 
     def close(self) -> None:
@@ -142,6 +144,8 @@ class Changes:
         for text in self._warnings:
             self._report(f"[WARNING] {text.rstrip('.')}.")
         self._warnings.clear()
+        if what and self._unsaved:
+            raise AdminError(f"the change applies, but is not saved on {counted(len(self._unsaved), 'node')}")
 
     def _share(self, command: Sequence[str]) -> Any:
         """The node waits for a coordinator. Nothing is repeated here, as that could add a selector twice."""
@@ -215,6 +219,8 @@ class Changes:
                     reason := self._obstacles[client] or save_config(client, is_forced=True)
                 ):
                     self._warn(f"Not saved, so a restart loses the change: {show(client.address)}: {reason}")
+                    if "--rewrite-config" in reason:
+                        self._unsaved.add(client.address)
             except AdminError as error:
                 self._warn(f"Not saved, so a restart loses the change: {error}")
 
