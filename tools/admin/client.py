@@ -328,6 +328,10 @@ def info(client: Client, *section: str) -> dict[str, str]:
     return parse_fields(client.text("INFO", *section).splitlines())
 
 
+def is_loopback(address: Address) -> bool:
+    return any(host.startswith("127.") or host == "::1" for host, _ in numeric(address))
+
+
 def config(client: Client, name: str) -> str | None:
     """Returns the value of a directive, or None if the node lacks it or does not allow CONFIG GET."""
     try:

@@ -21,7 +21,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 
 from starling.cluster.commands.cluster.importing import COMPLETE
-from starling.tools.admin.client import Address, AdminError, info, key_count, numeric, show
+from starling.tools.admin.client import Address, AdminError, info, is_loopback, key_count, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
@@ -135,7 +135,7 @@ class Import:
             say(COPYING_AGAIN)
         if reason := shortage(primary, len(nodes.addresses) - 1):
             raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
-        if not self._upstream and _is_loopback(shard.primary) and not _is_loopback(source.client.address):
+        if not self._upstream and is_loopback(shard.primary) and not is_loopback(source.client.address):
             raise AdminError(f"{show(shard.primary)} is another host for the source. Pass --replicate-from")
         with source.blamed():
             source.sentinels.discover(source.client)
@@ -280,7 +280,3 @@ def _link_problem(source: Source) -> str:
     # master_sync_in_progress is also 1 during an attempt that is about to be refused.
     is_linked = fields.get("master_link_status") == "up" or int(fields.get("master_sync_read_bytes", 0)) > 0
     return "" if is_linked else f"it cannot sync with {show(primary_of(fields))}"
-
-
-def _is_loopback(address: Address) -> bool:
-    return any(host.startswith("127.") or host == "::1" for host, _ in numeric(address))

@@ -197,8 +197,26 @@ def test_a_server_without_modules_or_users_is_saved_on_request(kind, launch, sta
     assert all(each in server.config.read_text() for each in ("timeout 999", "user app"))
 
 
+@pytest.mark.parametrize("kind", KINDS[::-1])
+@pytest.mark.ci_cases(1)
+def test_a_local_config_file_shows_whether_a_save_is_safe(kind, launch, configured, starling):
+    plain, including = launch(kind, config=USER), configured(kind, "included default")
+    starling("acl", "deluser", plain.address, "app", "--save")
+    assert "user app" not in plain.config.read_text()
+    before = including.config.read_text()
+    assert "Not saved" in starling("config", "set", including.address, "timeout", "9", "--save", code=1)
+    assert including.config.read_text() == before
+
+
+def test_a_server_without_the_acl_command_is_saved(launch, starling):
+    server = launch(REDIS_7_0, config='rename-command ACL ""\n')
+    starling("config", "set", server.address, "timeout", "999", "--save")
+    assert "timeout 999" in server.config.read_text()
+
+
 def test_a_rewrite_can_be_requested(launch, starling):
-    server = launch(REDIS_7_0, config=USER)
+    server = launch(REDIS_7_0, config="")
+    server.do("ACL", "SETUSER", "app")
     starling("config", "set", server.address, "timeout", "999", "--rewrite-config")
     assert "timeout 999" in server.config.read_text()
 

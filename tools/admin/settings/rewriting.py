@@ -2,22 +2,27 @@
 
 A rewrite copies all modules and users into the main config file. If a flag or an included file has them too,
 the server refuses to start. Redis and Valkey reveal neither, so their rewrite must have nothing to copy.
+Only on their own host can the file itself be read.
 """
 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from pathlib import Path
 
-from starling.tools.admin.client import Client, ServerError, config, info
+from starling.tools.admin.client import Client, ServerError, config, info, is_loopback
 from starling.tools.admin.settings.state import read_settings
 
 _BUILT_IN_MODULES = {"vectorset", "lua"}
+_FILE_BYTES_MAX = 16 << 20
 
 
 def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: bool = False) -> str:
     """Says why the config file must stay as it is, or returns "". It sends only read commands.
 
-    If the operator has requested a save, the default user is no obstacle, since every server has one.
+    If the operator has requested a save, the default user alone is an obstacle only if the file is seen to
+    have an include, since every server has that user.
     """
     try:
         server = info(client, "server")
@@ -60,7 +65,21 @@ def _copied_lines(client: Client, server: dict[str, str], *, is_requested: bool)
         return "modules or users"
     if config(client, "aclfile"):
         return ""
-    default, *others = client.call("ACL", "LIST")
+    text = _main_file(client, server["config_file"])
+    # The server has started, so nothing else defines the users of its main file.
+    declared = re.findall(rb"(?im)^[ \t]*user[ \t]+(\S+)", text)
+    copied = {name: each for each in client.call("ACL", "LIST") if (name := each.split()[1]) not in declared}
+    default = copied.pop(b"default", b"")
     # In Redis 7.0 the default user gets this flag from a `user` line. In later versions it always has it.
-    may_be_declared = version > (7, 0) or b"sanitize-payload" in default
-    return "users" if others or (may_be_declared and not is_requested) else ""
+    may_be_declared = default and (version > (7, 0) or b"sanitize-payload" in default)
+    is_doubtful = not is_requested or re.search(rb"(?im)^[ \t]*include\s", text)
+    return "users" if copied or (may_be_declared and is_doubtful) else ""
+
+
+def _main_file(client: Client, name: str) -> bytes:
+    """Returns the config file of a server on this host, or nothing."""
+    with suppress(OSError):
+        if is_loopback(client.address) and Path(name).is_file():
+            with Path(name).open("rb") as file:
+                return file.read(_FILE_BYTES_MAX)
+    return b""
