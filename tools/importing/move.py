@@ -105,6 +105,8 @@ class Move:
             self._has_ended = True
             self._settings.finish(self._target.shards()[0].primary)
             say("The target accepts writes, and the source only reads. Point the clients at the target.")
+            if warning := self._limit.unsaved_warning():
+                say(warning)
             say("To go back without the target's new writes, stop those first, and reopen the source with:")
             if self._source.access.login or self._source.access.tls:
                 say("  # Add the source's login and TLS flags.")

@@ -111,6 +111,13 @@ class WriteLimit:
                 if reason := rewrite_obstacle(self._source.clients[address], is_forced=self._forces_rewrite):
                     self._cannot_save(address, reason)
 
+    def unsaved_warning(self) -> str:
+        listed = ", ".join(map(show, sorted(self._unsaved)))
+        return listed and (
+            f"warning: this run has not changed the config files of {listed}. After a restart, their own "
+            f"{LIMIT} decides whether they accept writes"
+        )
+
     def _cannot_save(self, address: Address, reason: str) -> None:
         if address not in self._unsaved:
             self._unsaved.add(address)
