@@ -233,3 +233,10 @@ def test_permissions_are_looked_up(rules, is_allowed, launch, new, starling):
     old = launch(REDIS_7_0, config=f"user mover on >pw &* +@all {rules}\n")
     output = starling("import", f"redis://mover:pw@{old.address}", new.address, code=1)
     assert ("does not allow" not in output) == is_allowed
+
+
+def test_a_withheld_save_hides_no_warning(configured, starling):
+    server = configured(REDIS_7_0, "include")
+    server.do("CONFIG", "SET", "requirepass", "pw")
+    output = starling("config", "unset", server.address, "requirepass", "--save", "-a", "pw", code=1)
+    assert "need no password" in output

@@ -144,7 +144,9 @@ class Changes:
         for text in self._warnings:
             self._report(f"[WARNING] {text.rstrip('.')}.")
         self._warnings.clear()
-        if what and self._unsaved:
+
+    def require_saved(self) -> None:
+        if self._unsaved:
             raise AdminError(f"the change applies, but is not saved on {counted(len(self._unsaved), 'node')}")
 
     def _share(self, command: Sequence[str]) -> Any:

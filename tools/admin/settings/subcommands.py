@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Iterable
-from contextlib import closing, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Annotated
 
@@ -62,8 +62,11 @@ RewriteConfig = Annotated[
 ]
 
 
-def _session(where: str, access: Access, *, save: bool = False, force: bool = False) -> closing[Changes]:
-    return closing(Changes(parse_address(where), access, say, saves=save, forces_rewrite=force))
+@contextmanager
+def _session(where: str, access: Access, *, save: bool = False, force: bool = False) -> Iterator[Changes]:
+    with closing(Changes(parse_address(where), access, say, saves=save, forces_rewrite=force)) as changes:
+        yield changes
+        changes.require_saved()  # Last, so that the command has printed all its warnings.
 
 
 def _change(
