@@ -240,3 +240,9 @@ def test_a_withheld_save_hides_no_warning(configured, starling):
     server.do("CONFIG", "SET", "requirepass", "pw")
     output = starling("config", "unset", server.address, "requirepass", "--save", "-a", "pw", code=1)
     assert "need no password" in output
+
+
+def test_an_include_withholds_the_save_if_the_users_cannot_be_listed(launch, starling, tmp_path):
+    (tmp_path / "users").write_text(USER)
+    server = launch(REDIS_7_0, config=f'rename-command ACL ""\ninclude {tmp_path / "users"}\n')
+    assert "Not saved" in starling("config", "set", server.address, "timeout", "9", "--save", code=1)

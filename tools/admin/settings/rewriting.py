@@ -16,6 +16,7 @@ from starling.tools.admin.settings.state import read_settings
 
 _BUILT_IN_MODULES = {"vectorset", "lua"}
 _FILE_BYTES_MAX = 16 << 20
+_INCLUDE = re.compile(rb"(?im)^[ \t]*include\s")
 
 
 def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: bool = False) -> str:
@@ -24,6 +25,7 @@ def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: b
     If the operator has requested a save, the default user alone is an obstacle only if the file is seen to
     have an include, since every server has that user.
     """
+    server: dict[str, str] = {}
     try:
         server = info(client, "server")
         if not server.get("config_file"):
@@ -32,7 +34,8 @@ def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: b
     except ServerError as error:
         if error.code not in ("NOPERM", "ERR"):  # ACL may be disabled by rename-command.
             raise
-        copied = "" if is_forced or is_requested else "modules or users"
+        is_doubtful = not is_requested or _INCLUDE.search(_main_file(client, server.get("config_file", "")))
+        copied = "modules or users" if is_doubtful and not is_forced else ""
     return copied and (
         f"after CONFIG REWRITE it would not start if a flag or an included file has its {copied}; "
         "if none does, pass --rewrite-config"
@@ -72,7 +75,7 @@ def _copied_lines(client: Client, server: dict[str, str], *, is_requested: bool)
     default = copied.pop(b"default", b"")
     # In Redis 7.0 the default user gets this flag from a `user` line. In later versions it always has it.
     may_be_declared = default and (version > (7, 0) or b"sanitize-payload" in default)
-    is_doubtful = not is_requested or re.search(rb"(?im)^[ \t]*include\s", text)
+    is_doubtful = not is_requested or _INCLUDE.search(text)
     return "users" if copied or (may_be_declared and is_doubtful) else ""
 
 
