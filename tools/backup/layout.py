@@ -26,7 +26,7 @@ from starling.tools.admin.common.waiting import loaded_cluster_text, when_loaded
 from starling.tools.admin.nodes.identity import (
     ClusterIdentity,
     ReplicationIdentity,
-    StrangerError,
+    WrongServerError,
     lacks_cluster,
 )
 from starling.tools.admin.nodes.replicas import listed_replicas
@@ -179,7 +179,7 @@ class Nodes:
             return parse_nodes(loaded_cluster_text(self._scouts[address], "NODES"), address)
         except ServerError as error:
             if self._ids and lacks_cluster(error):
-                raise StrangerError(address, "node") from error
+                raise WrongServerError(address, "node") from error
             if error.code != "LOADING":
                 raise
             raise UnreachableError(f"{show(address)} is loading its data") from error
@@ -230,7 +230,7 @@ class Nodes:
         self._wait_until_loaded(self._scouts[member.address])
         own = self._view(member.address)[0]
         if own.id != member.id:
-            raise StrangerError(member.address, "node")
+            raise WrongServerError(member.address, "node")
         if not own.is_primary:
             raise UnreachableError(f"{show(member.address)} has become a replica")
         replicas = [

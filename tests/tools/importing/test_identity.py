@@ -73,18 +73,18 @@ def assert_untouched(server):
 @pytest.mark.parametrize("is_clustered", ["yes", "no"])
 def test_an_import_spares_the_server_at_a_replicas_address(is_clustered, launch, new, route, starling):
     old = redis_cluster(launch, REDIS_7_0)
-    stranger = launch(REDIS_7_0, "--cluster-enabled", is_clustered, config="")
-    route((HOST, old.nodes[3].port), stranger)
+    bystander = launch(REDIS_7_0, "--cluster-enabled", is_clustered, config="")
+    route((HOST, old.nodes[3].port), bystander)
     starling("import", old.address, new.address, "--yes", "--timeout", 0, code=3)
-    assert_untouched(stranger)
+    assert_untouched(bystander)
 
 
 def test_a_listed_replica_must_have_the_replication_id(launch, new, starling):
-    stranger = replicated(launch).nodes[1]
-    old = replicated(launch, "--replica-announce-port", str(stranger.port))
+    bystander = replicated(launch).nodes[1]
+    old = replicated(launch, "--replica-announce-port", str(bystander.port))
     assert "different replication id" in starling("config", "set", old.address, LIMIT, 1, "--save", code=1)
     starling("import", old.address, new.address, "--yes", "--timeout", 0, code=3)
-    assert_untouched(stranger)
+    assert_untouched(bystander)
 
 
 def test_a_replica_is_recognized_before_its_first_sync(launch, starling):
@@ -96,18 +96,18 @@ def test_a_replica_is_recognized_before_its_first_sync(launch, starling):
 
 @pytest.mark.parametrize("is_clustered", ["yes", "no"])
 def test_each_reconnect_is_checked(is_clustered, launch, route):
-    ours, stranger = (launch(REDIS_7_0, "--cluster-enabled", is_clustered) for _ in range(2))
+    ours, bystander = (launch(REDIS_7_0, "--cluster-enabled", is_clustered) for _ in range(2))
     entry = HOST, ours.port
     with closing(Nodes(entry, NO_AUTH, print)) as nodes, closing(Changes(entry, NO_AUTH, print)) as changes:
         nodes.layout()
         clients = [nodes.client(entry), Client(entry, nodes.access), *changes.servers.clients]
-        route(entry, stranger)
+        route(entry, bystander)
         for client in clients:
             client.close()
             for _ in range(2):
                 with pytest.raises(UnreachableError, match="now has a different"):
                     client.call("CONFIG", "SET", LIMIT, 1)
-    assert_untouched(stranger)
+    assert_untouched(bystander)
 
 
 def test_a_load_balancer_only_finds_the_nodes(old, new, route, starling, tmp_path):
@@ -159,11 +159,11 @@ def test_nodes_without_an_address_are_named_before_the_copy(launch, new, starlin
 
 
 def test_the_server_that_is_fenced_is_the_one_that_was_inspected(launch, route):
-    ours, stranger = launch(REDIS_7_0), launch(REDIS_7_0)
+    ours, bystander = launch(REDIS_7_0), launch(REDIS_7_0)
     with closing(Source((HOST, ours.port), NO_AUTH, None)) as source:
         source.inspect()
-        route(source.client.address, stranger)
+        route(source.client.address, bystander)
         source.client.close()
         with pytest.raises(SourceUnavailableError, match="different replication id"):
             source.call("REPLICAOF", "NO", "ONE")
-    assert_untouched(stranger)
+    assert_untouched(bystander)

@@ -26,7 +26,7 @@ _T = TypeVar("_T")
 _ENTRY_RECONNECTS = 40
 
 
-class StrangerError(UnreachableError):
+class WrongServerError(UnreachableError):
     """Another server answers at a node's address, so the node itself is unreachable."""
 
     def __init__(self, address: Address, kind: str) -> None:
@@ -59,7 +59,7 @@ class ClusterIdentity:
             return not known_ids(view).isdisjoint(ids.values())
 
         if ids and not is_expected(_seek(client, self._entry, _view, is_expected)):
-            raise StrangerError(client.address, "node")
+            raise WrongServerError(client.address, "node")
 
 
 class ReplicationIdentity:
@@ -84,7 +84,7 @@ class ReplicationIdentity:
         if not self._is_related(fields) and not (
             is_entry and _installation(client, fields) == self._installation
         ):
-            raise StrangerError(client.address, "replication")
+            raise WrongServerError(client.address, "replication")
         if is_entry:
             self._entry_run_id = fields.get("run_id")
         self._addresses.add(client.address)
@@ -115,7 +115,7 @@ def _view(client: Client) -> list[Member]:
         return parse_nodes(client.text("CLUSTER", "NODES"), client.address)
     except ServerError as error:
         if lacks_cluster(error):
-            raise StrangerError(client.address, "node") from error
+            raise WrongServerError(client.address, "node") from error
         # Not a LoadingError, because this client cannot read the progress before it has passed the check.
         raise ServerError(client.address, error.reply) from error
 
