@@ -125,7 +125,7 @@ class Move:
                 say(COPYING_AGAIN)
             self._await_source(source.libraries)
             if self._options.yes and not self._options.rehearse and limit.without_address():
-                # Such a node rarely returns, so the copy would be made in vain.
+                # Such a node rarely returns, so the copy would be wasted.
                 wait_until("the source", limit.obstacle, self._options.timeout_s, say)
             checks.check_sides(source, target, limit, self._options.database)
         limit.warn_of_unsaved_nodes()
