@@ -35,7 +35,7 @@ class CommandDispatch:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _identity: parts.Identity
     _to: Components
@@ -61,7 +61,7 @@ class CommandDispatch:
             case reports.DataLoaded():
                 self._data_loaded(command)
             case reports.DataSaved():
-                self._replication.data_saved(command.saved)
+                self._local_copy.data_saved(command.saved)
             case reports.WritesSaved():
                 missed_writes.notify_replicas(self._outbox, self._members, command)
             case reports.ReplicaReported():
@@ -181,16 +181,16 @@ class CommandDispatch:
         if command.owners:
             # The keys are gone or about to be, and after a power loss we must not take their slots over.
             self._outbox.save(durable=True)
-        elif command.claim is not None and self._replication.saved_data is not None:
+        elif command.claim is not None and self._local_copy.saved_data is not None:
             # The AOF omits the claim, and after a restart we must take over the slots that have arrived.
             self._outbox.save(durable=True)
 
     def _update_replication_status(self, command: reports.ReplicationStatus) -> None:
-        self._replication.status_reported(command)
+        self._local_copy.status_reported(command)
         self._management.note_keys(command.has_keys)
         self._to.step_down.status_reported(command)
         self._to.prober.announce_health(self._to.autopilot.coordinator_id)
-        state = self._replication.data.state
+        state = self._local_copy.data.state
         is_unusable = state.is_discarded or state.is_flawed
         # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
         if (is_unusable or state is DataState.CURRENT) and not self._management.is_founding:

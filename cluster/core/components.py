@@ -79,7 +79,7 @@ class Components:
         state = self._state
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
         slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
-        replication, management = state.replication, state.management
+        local_copy, management = state.local_copy, state.management
         self.round_trip = RoundTrip()
         self.gossip = Gossip(
             env, outbox, members, self.stats, self.rumor_trace, self.round_trip, self._merge_rumor
@@ -99,13 +99,13 @@ class Components:
             still_silent=lambda peer: self.addresses.try_other_addresses(peer),
             probed_suspect=self._probed_suspect,
         )
-        self.prober = Prober(env, outbox, members, voters, replication, self.round_trip, probe_listener)
+        self.prober = Prober(env, outbox, members, voters, local_copy, self.round_trip, probe_listener)
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
         self.capabilities = CapabilityExchange(env, outbox, members)
 
         self.roles = Roles(
-            env, outbox, members, slot_map, epochs, votes, replication, self.announcer, self._abandon_failover
+            env, outbox, members, slot_map, epochs, votes, local_copy, self.announcer, self._abandon_failover
         )
         self.config_epoch = ConfigEpoch(env, outbox, members, epochs, self.announcer)
         self.slots = Slots(
@@ -118,7 +118,7 @@ class Components:
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )  # fmt: skip
         self.discovery = Discovery(
-            env, outbox, members, voters, slot_map, replication, management, self.membership, self.addresses,
+            env, outbox, members, voters, slot_map, local_copy, management, self.membership, self.addresses,
             self.announcer, self.roles, self._start_over,
         )  # fmt: skip
 
@@ -126,21 +126,21 @@ class Components:
         state = self._state
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
         slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
-        promises, replication, management = state.promises, state.replication, state.management
+        promises, local_copy, management = state.promises, state.local_copy, state.management
         self.manual_status = ManualFailoverStatus()
         self.records = SyncRecords(env, outbox, members, voters, votes, promises, management)
         self.read_lease = ReadLease(
             env, outbox, members, voters, slot_map, promises, self.records, self.prober
         )
         self.reelection = Reelection(
-            env, outbox, members, voters, slot_map, epochs, replication, self.announcer
+            env, outbox, members, voters, slot_map, epochs, local_copy, self.announcer
         )
         self.in_sync = InSyncSets(
-            env, outbox, members, voters, slot_map, votes, promises, replication, self.records,
+            env, outbox, members, voters, slot_map, votes, promises, local_copy, self.records,
             self.read_lease, self.reelection,
         )  # fmt: skip
         self.voter_changes = VoterChanges(
-            env, outbox, members, voters, replication, management, self.records, self.in_sync,
+            env, outbox, members, voters, local_copy, management, self.records, self.in_sync,
             self.read_lease, self.reelection, lambda: self.autopilot.leaving_replica,
             lambda: self.autopilot.is_record_on_majority(),
         )  # fmt: skip
@@ -152,11 +152,11 @@ class Components:
             env, outbox, members, voters, slot_map, epochs, management, states, self._voters_changed
         )
         self.crashes = Crashes(
-            env, outbox, members, voters, slot_map, replication, self.records, self.round_trip, self.prober,
+            env, outbox, members, voters, slot_map, local_copy, self.records, self.round_trip, self.prober,
             self.suspicion,
         )  # fmt: skip
         self.voter = Voter(
-            env, outbox, members, voters, epochs, votes, replication, management, self.records, self.crashes,
+            env, outbox, members, voters, epochs, votes, local_copy, management, self.records, self.crashes,
             RequestedSlots(outbox, members, slot_map),
         )  # fmt: skip
 
@@ -164,24 +164,24 @@ class Components:
         state = self._state
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
         slot_map, epochs, promises = state.slot_map, state.epochs, state.promises
-        replication, management = state.replication, state.management
+        local_copy, management = state.local_copy, state.management
         self.candidate = Candidate(
             env, outbox, members, voters, epochs, promises, management, self.slots, self.roles, self.records,
             self.prober, self.crashes, self.manual_status, self.agreement,
-            Eligibility(env, outbox, members, slot_map, replication, self.manual_status),
-            ElectionTimer(env, outbox, members, replication, self.manual_status),
+            Eligibility(env, outbox, members, slot_map, local_copy, self.manual_status),
+            ElectionTimer(env, outbox, members, local_copy, self.manual_status),
         )  # fmt: skip
         self.manual = ManualFailover(
-            env, outbox, members, voters, slot_map, replication, self.manual_status, self.candidate,
+            env, outbox, members, voters, slot_map, local_copy, self.manual_status, self.candidate,
             self.config_epoch, self.in_sync, self.prober,
         )  # fmt: skip
         self.step_down = StepDown(
-            env, outbox, members, voters, slot_map, replication, self.prober, self.candidate, self.manual,
+            env, outbox, members, voters, slot_map, local_copy, self.prober, self.candidate, self.manual,
             self.manual_status,
         )  # fmt: skip
-        self.restored = RestoredReplica(env, members, replication, self.prober)
+        self.restored = RestoredReplica(env, members, local_copy, self.prober)
         self.restart = Restart(
-            env, outbox, members, voters, slot_map, replication, management, state.identity, self.records,
+            env, outbox, members, voters, slot_map, local_copy, management, state.identity, self.records,
             self.in_sync, self.manual,
         )  # fmt: skip
         self.grants = EpochGrants(
@@ -193,35 +193,35 @@ class Components:
     def _build_slot_migration(self) -> None:
         state = self._state
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
-        slot_map, epochs, replication = state.slot_map, state.epochs, state.replication
+        slot_map, epochs, local_copy = state.slot_map, state.epochs, state.local_copy
         self.setslot = SetslotCommands(env, outbox, members, slot_map, self.slots, self.config_epoch)
         self.slot_claims = SlotClaims(
             outbox, members, slot_map, epochs, self.slots, self.config_epoch, self.grants
         )
-        self.slot_failover = SlotFailover(outbox, members, slot_map, replication, self.slots, self.roles)
+        self.slot_failover = SlotFailover(outbox, members, slot_map, local_copy, self.slots, self.roles)
         grants = EpochGrants(
             env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
             self.reelection,
         )  # fmt: skip
         self.atomic = AtomicMigrations(
-            env, outbox, members, voters, slot_map, epochs, replication, self.slots, self.records, grants,
+            env, outbox, members, voters, slot_map, epochs, local_copy, self.slots, self.records, grants,
             self.manual_status,
         )  # fmt: skip
 
     def _build_services(self) -> None:
         state = self._state
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
-        slot_map, replication, management = state.slot_map, state.replication, state.management
+        slot_map, local_copy, management = state.slot_map, state.local_copy, state.management
         participant = Participant(
-            env, outbox, members, slot_map, replication, management, self.roles, self.manual,
+            env, outbox, members, slot_map, local_copy, management, self.roles, self.manual,
             self.manual_status, self.in_sync, self.voter_changes,
         )  # fmt: skip
         self.autopilot = Autopilot(
-            env, outbox, members, voters, slot_map, replication, management, self.records, participant,
+            env, outbox, members, voters, slot_map, local_copy, management, self.records, participant,
             self._drop_removed, self.discovery,
         )  # fmt: skip
         self.shared = self.autopilot.shared
-        self.health = Health(env, members, voters, slot_map, replication, management, state.identity)
+        self.health = Health(env, members, voters, slot_map, local_copy, management, state.identity)
         self.publishing = Publishing(env, outbox, members, self.stats)
 
     def _build_identity(self) -> None:
@@ -229,7 +229,7 @@ class Components:
         outbox, members, voters, epochs = state.outbox, state.members, state.voters, state.epochs
         self.witness = Witness(outbox, members, voters, self.records)
         self.old_copy = OldCopy(
-            outbox, members, state.slot_map, epochs, state.replication, self.roles, self.slots, self.records,
+            outbox, members, state.slot_map, epochs, state.local_copy, self.roles, self.slots, self.records,
             self.in_sync, self.voter_changes,
         )  # fmt: skip
         self.id_check = IdentityCheck(
@@ -302,7 +302,7 @@ class Components:
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
         self._state.promises.note_duration(self._state.env.now_ms, loaded.promise_ms)
         self._state.voters.restore(loaded.voter_list, loaded.voters)
-        self._state.replication.restore(loaded.data, loaded.last_in_sync, loaded.served_id)
+        self._state.local_copy.restore(loaded.data, loaded.last_in_sync, loaded.served_id)
         self._state.management.restore(
             loaded.cluster_id, loaded.retired_id, loaded.founding_seeds, is_committed=loaded.is_committed
         )
@@ -347,11 +347,11 @@ class Components:
     def reset(self, command: Reset) -> None:
         was_replica, old_id = self._state.members.me.is_replica, self._state.members.me.node_id
         self.membership.reset(command)
-        self._state.replication.disown_files()
+        self._state.local_copy.disown_files()
         if self._state.members.me.node_id != old_id:
             self.id_check.end(is_confirmed=True)
             self.records.reset()
-            self._state.replication.keep_in_sync(())
+            self._state.local_copy.keep_in_sync(())
         self.agreement.reset()
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()

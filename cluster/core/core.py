@@ -104,22 +104,22 @@ class Core:
         self.state, self._env = state, state.env
         self.outbox, self.members, self.voters = state.outbox, state.members, state.voters
         self.slot_map, self.epochs, self.votes = state.slot_map, state.epochs, state.votes
-        self.promises, self.replication, self.management = state.promises, state.replication, state.management
+        self.promises, self.local_copy, self.management = state.promises, state.local_copy, state.management
         self.settings, self.me, self.peers = state.env.settings, state.members.me, state.members.peers
         self.identity = state.identity
         self.owners = state.slot_map.owners
         self.serving = state.slot_map.serving
         self.reading = state.slot_map.reading
         self.migrating, self.importing = state.slot_map.migrating, state.slot_map.importing
-        self.queries = Queries(state.env, state.members, state.voters, state.slot_map, state.replication)
+        self.queries = Queries(state.env, state.members, state.voters, state.slot_map, state.local_copy)
         self.route = Router(state.env, state.members, state.slot_map, state.identity).route
         self._components = components = Components(state)
         self._messages = MessageDispatch(
-            state.outbox, state.members, state.slot_map, state.epochs, state.promises, state.replication,
+            state.outbox, state.members, state.slot_map, state.epochs, state.promises, state.local_copy,
             state.identity, components,
         )  # fmt: skip
         self._commands = CommandDispatch(
-            state.env, state.outbox, state.members, state.voters, state.slot_map, state.replication,
+            state.env, state.outbox, state.members, state.voters, state.slot_map, state.local_copy,
             state.management, state.identity, components,
         )  # fmt: skip
         self._render = partial(nodes_format.saved_text, state)
@@ -322,7 +322,7 @@ class Core:
         """Why this node cannot bring its shard back without an operator, or None."""
         if self.me.is_replica:
             return self._components.candidate.obstacle()
-        is_stuck = self.replication.is_comparing_data and self._components.restart.needs_operator
+        is_stuck = self.local_copy.is_comparing_data and self._components.restart.needs_operator
         return Obstacle.WAITING_FOR_REPLICA if is_stuck else None
 
     @property
@@ -330,7 +330,7 @@ class Core:
         """Why this replica would not stand for election if its primary failed now, or None."""
         if self.settings.replica_no_failover:
             return Obstacle.NO_FAILOVER
-        return data_obstacle(self._env, self.members, self.replication)
+        return data_obstacle(self._env, self.members, self.local_copy)
 
     @property
     def indirect_ids(self) -> Set[str]:

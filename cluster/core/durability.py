@@ -51,13 +51,13 @@ def own_state(state: State) -> OwnState:
     me, slot_map, management = state.members.me, state.slot_map, state.management
     primary = state.members.my_primary()
     layout = (
-        *(me.node_id, me.primary_id, (primary or me).owned, state.replication.saved_data),
+        *(me.node_id, me.primary_id, (primary or me).owned, state.local_copy.saved_data),
         *(dict(slot_map.migrating), dict(slot_map.importing), dict(slot_map.own_migrations)),
         *(management.is_founding, management.saved.is_released, primary and primary.config_epoch),
     )
     promise_ms = state.promises.longest_ms or state.env.settings.node_timeout_ms
     identity = me.node_id, state.members.saved_incarnation, me.is_replica, me.config_epoch
-    return OwnState(*identity, promise_ms, me.claims, layout, state.replication.saved_data)
+    return OwnState(*identity, promise_ms, me.claims, layout, state.local_copy.saved_data)
 
 
 def optional_save_delay_ms(state: State) -> int:
@@ -66,7 +66,7 @@ def optional_save_delay_ms(state: State) -> int:
     """
     if state.members.me.primary_id not in state.members.failing:
         return 0
-    return _RANKING_MS if strict_rank(state.members, state.replication) else _ELECTION_START_MS
+    return _RANKING_MS if strict_rank(state.members, state.local_copy) else _ELECTION_START_MS
 
 
 def sendable(state: State, on_disk: OwnState, message: bus.Message) -> bus.Message | None:

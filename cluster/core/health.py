@@ -32,7 +32,7 @@ class Health:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _identity: parts.Identity
 
@@ -101,7 +101,7 @@ class Health:
             ok
             and reaches
             and confirmed
-            and not (self._replication.is_comparing_data or self._management.is_founding)
+            and not (self._local_copy.is_comparing_data or self._management.is_founding)
         )
         if ok and not self._slot_map.is_ok and not self._me.is_replica and self._must_wait():
             ok = False

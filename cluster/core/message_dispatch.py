@@ -25,7 +25,7 @@ class MessageDispatch:
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _promises: parts.Promises
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _identity: parts.Identity
     _to: Components
 
@@ -138,7 +138,7 @@ class MessageDispatch:
             case bus.CrashConfirmed():
                 self._to.crashes.receive_confirmation(peer, message)
             case bus.LastWrite():
-                self._replication.note_last_write(peer, message.offset)
+                self._local_copy.note_last_write(peer, message.offset)
             case bus.VoteRequest():
                 self._to.voter_changes.adopt(message.voters)
                 self._to.voter.receive_request(peer, message)

@@ -172,7 +172,7 @@ def _bounds_text(start: int, firsts: bytes, lasts: bytes) -> str:
 
 def saved_text(state: State) -> str:
     """Returns the full contents of nodes.conf."""
-    management, replication = state.management, state.replication
+    management, local_copy = state.management, state.local_copy
     members = [peer for peer in state.members.peers.values() if not peer.handshake]
     lines = [
         node_line(state.members, state.slot_map, peer, peer.host, peer.port, _saved_fields(peer))
@@ -200,12 +200,12 @@ def saved_text(state: State) -> str:
         lines[-1] += f" voterList {records_text.voter_list_to_text(state.voters.sharded_list)}"
     if state.promises.longest_ms:
         lines[-1] += f" promiseMs {state.promises.longest_ms}"
-    if replication.last_in_sync:
-        lines[-1] += f" inSyncKept {','.join(replication.last_in_sync)}"
-    if replication.served_id:
-        lines[-1] += f" servedId {replication.served_id}"
-    if replication.saved_data is not None:
-        lines[-1] += f" savedData {replication.saved_data.to_text()}"
+    if local_copy.last_in_sync:
+        lines[-1] += f" inSyncKept {','.join(local_copy.last_in_sync)}"
+    if local_copy.served_id:
+        lines[-1] += f" servedId {local_copy.served_id}"
+    if local_copy.saved_data is not None:
+        lines[-1] += f" savedData {local_copy.saved_data.to_text()}"
     if handed_over := [each for each in state.slot_map.own_migrations.values() if each.phase in HANDED_OVER]:
         lines[-1] += f" migrations {migration_records.to_text(handed_over)}"
     if state.slot_map.departed:

@@ -20,7 +20,7 @@ class Queries:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
 
     def slot_ranges(self, node_id: str) -> list[tuple[int, int]]:
         """Returns the inclusive ranges of the slots that a node owns."""
@@ -68,13 +68,13 @@ class Queries:
     def check_migration(self, slots: int, source_id: str, target_id: str) -> None:
         """Raises CommandRefused unless an atomic migration of the slots in this bitmap could start now."""
         admission.check_migration(
-            self._members, self._voters, self._slot_map, self._replication, slots, source_id, target_id
+            self._members, self._voters, self._slot_map, self._local_copy, slots, source_id, target_id
         )
 
     def may_trim(self, migration: SlotMigration) -> bool:
         """Returns whether this node should now delete the keys that a migration has left behind."""
         record = self._slot_map.own_migrations.get(migration.migration_id)
-        return record is not None and record.phase in ENDED and not self._replication.is_comparing_data
+        return record is not None and record.phase in ENDED and not self._local_copy.is_comparing_data
 
     def slots_to_trim(self, migration: SlotMigration) -> int:
         """Returns the bitmap of the slots of a migration whose keys this node should now delete."""

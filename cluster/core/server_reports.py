@@ -47,7 +47,7 @@ class ReplicationStatus:
 @value
 class DataLoaded:
     """Reports, once at startup, the position and state of the data loaded from disk, and how much of
-    `Replication.saved_data` has turned out to be true of it.
+    `LocalCopy.saved_data` has turned out to be true of it.
     """
 
     data: DataReport

@@ -279,7 +279,7 @@ def check_restart_verified(server: Server, request: Request) -> Reply:
     requests without keys, and reads allowed by `cluster-allow-reads-when-down`. DBSIZE stays available to
     show what was loaded.
     """
-    if server.core is None or not server.core.replication.is_comparing_data or request.entry.name == "dbsize":
+    if server.core is None or not server.core.local_copy.is_comparing_data or request.entry.name == "dbsize":
         return PASS
     if request.any("write") or request.any("readonly") or request.any("runs_scripts"):
         return ErrorReply(DOWN.encode())

@@ -284,7 +284,7 @@ class ServerNode:
 
     def data_replaced(self) -> None:
         """Restarts the AOF after a full sync has replaced the dataset."""
-        if self.core is not None and self.core.replication.saved_data == DAMAGED_FILES:
+        if self.core is not None and self.core.local_copy.saved_data == DAMAGED_FILES:
             # The files may have been edited on purpose, or have later writes than any other copy.
             folder = self.persistence.aof.folder
             folder.must_keep = bool(folder.manifest.files)

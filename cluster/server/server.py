@@ -610,7 +610,7 @@ class Server:
             self._loading
             or self.scripting.is_suspended
             or self._pauses
-            or (self.core is not None and self.core.replication.is_comparing_data)
+            or (self.core is not None and self.core.local_copy.is_comparing_data)
             or (self.sharing is not None and self.sharing.is_stale)
             or self.save_failed  # PING must fail too
             or self.aof_buffer.error

@@ -239,5 +239,5 @@ class EngineHarness:
 
         The first call creates the replication backlog, so earlier writes are not included.
         """
-        self.replication._create_backlog()
+        self.replication.create_backlog()
         return take_stream(self.replication)

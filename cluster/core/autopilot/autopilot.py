@@ -53,7 +53,7 @@ class Autopilot:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _records: SyncRecords
     _participant: Participant
@@ -69,7 +69,7 @@ class Autopilot:
             self._witnesses,
         )  # fmt: skip
         self._reporter = Reporter(
-            self._env, self._members, self._slot_map, self._replication, self._management, self._messenger,
+            self._env, self._members, self._slot_map, self._local_copy, self._management, self._messenger,
             self._witnesses, self._participant, self.shared, self._drop_removed,
         )  # fmt: skip
         self._election = CoordinatorElection(
@@ -192,7 +192,7 @@ class Autopilot:
             not self._me.owned
             or not self._management.is_managed
             or self._management.is_founding
-            or self._replication.is_comparing_data
+            or self._local_copy.is_comparing_data
         ):
             return False
         return self._voters.can_reach_majority()

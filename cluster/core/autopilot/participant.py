@@ -33,7 +33,7 @@ class Participant:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _roles: Roles
     _manual: ManualFailover
@@ -234,7 +234,7 @@ class Participant:
         """
         others = sum(each != step.node_id for each in self.in_sync())
         listed = *(self._in_sync.agreed or ()), *(self._in_sync.proposed or ())
-        if not self._me.owned or self._replication.is_comparing_data:
+        if not self._me.owned or self._local_copy.is_comparing_data:
             self._end("the primary has changed")
         elif others < max(self._management.config.shape.replicas, self._env.settings.write_acks):
             self._end("too few other replicas are in sync")

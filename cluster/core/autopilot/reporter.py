@@ -21,7 +21,7 @@ class Reporter:
     _env: parts.Environment
     _members: parts.Members
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _messenger: Messenger
     _witnesses: Witnesses
@@ -119,6 +119,6 @@ class Reporter:
         status = self._participant.status
         if status.is_stopping:
             return "shut down"
-        if self._replication.is_comparing_data:
+        if self._local_copy.is_comparing_data:
             return "compare its data with its replicas after a restart; see its log"
         return "delete its data" if self._management.saved.is_released and status.usage.keys else ""

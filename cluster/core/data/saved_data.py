@@ -27,7 +27,7 @@ class Coverage(StrEnum):
 
 @value
 class SavedData:
-    """`source` is `Replication.data_source` for the data in the files, which can be older than that in
+    """`source` is `LocalCopy.data_source` for the data in the files, which can be older than that in
     memory.
     """
 

@@ -58,7 +58,7 @@ class Discovery:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _membership: Membership
     _addresses: Addresses
@@ -76,7 +76,7 @@ class Discovery:
             self._env, self._members, self._slot_map, self._management, self._seeds, self._password_check
         )
         self._founding = Founding(
-            self._env, self._outbox, self._members, self._voters, self._slot_map, self._replication,
+            self._env, self._outbox, self._members, self._voters, self._slot_map, self._local_copy,
             self._management, self._seeds, self._announcer, self._roles, self._start_over,
         )  # fmt: skip
         self._removal = Removal(self._env, self._outbox, self._members, self._management, self._start_over)

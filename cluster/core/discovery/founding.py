@@ -33,7 +33,7 @@ class Founding:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _seeds: Seeds
     _announcer: Announcer
@@ -63,7 +63,7 @@ class Founding:
     def is_ready(self) -> bool:
         """Whether this node has its role and, as a replica, could replace its primary."""
         return self._management.is_founding and (
-            self._replication.data.state.is_complete or not self._me.is_replica
+            self._local_copy.data.state.is_complete or not self._me.is_replica
         )
 
     @property

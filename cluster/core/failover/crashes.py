@@ -60,7 +60,7 @@ class Crashes:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _records: SyncRecords
     _round_trip: RoundTrip
     _prober: Prober
@@ -138,18 +138,18 @@ class Crashes:
         A FAIL that no election follows would stop the other shards, although the primary may be back soon.
         A snapshot from before our restart may be of any age, whatever cluster-replica-validity-factor allows.
         """
-        replication = self._replication
-        if not self._settings.fast_failover or replication.link_up or self._settings.replica_no_failover:
+        local_copy = self._local_copy
+        if not self._settings.fast_failover or local_copy.link_up or self._settings.replica_no_failover:
             return None
         primary = self._members.my_primary()
         if primary is None or primary.is_replica or not (primary.owned or self._slot_map.primary_imports()):
             return None
         is_ready = (
-            replication.data.state.is_complete
-            if replication.restored_ms is None
-            else self._env.now_ms >= grace_ends_ms(self._env, replication)
+            local_copy.data.state.is_complete
+            if local_copy.restored_ms is None
+            else self._env.now_ms >= grace_ends_ms(self._env, local_copy)
         )
-        return primary if is_ready and not data_obstacle(self._env, self._members, replication) else None
+        return primary if is_ready and not data_obstacle(self._env, self._members, local_copy) else None
 
     def _has_missed_writes(self, primary: Peer) -> bool:
         """Returns whether the primary has reported a higher offset than ours since we lost the link.
@@ -158,7 +158,7 @@ class Crashes:
         whether we lack any that were acknowledged.
         """
         is_behind = (
-            primary.pong_received_ms > self._lost_ms and primary.replication_offset > self._replication.offset
+            primary.pong_received_ms > self._lost_ms and primary.replication_offset > self._local_copy.offset
         )
         return is_behind and not self._settings.write_acks
 
@@ -168,7 +168,7 @@ class Crashes:
             self._suspect, self._lost_ms, self._next_ms = primary, self._env.now_ms, 0
             self._confirmed_ms.clear()
             if primary is not None:
-                if primary.node_id == self._replication.linked_to:
+                if primary.node_id == self._local_copy.linked_to:
                     text = f"Lost the replication link to {primary.node_id}"
                     self._outbox.emit(ClusterEvent("debug", text, "link-lost", primary.node_id))
                 # The probes and their acks carry the offsets by which the replicas rank themselves.

@@ -31,7 +31,7 @@ class ElectionTimer:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _manual: ManualFailoverStatus
 
     def __post_init__(self) -> None:
@@ -49,18 +49,18 @@ class ElectionTimer:
 
     def schedule(self) -> None:
         self._start_ms, self.backoffs = self._env.now_ms, 0
-        self._is_fast = self._settings.fast_failover or self._replication.restored_ms is not None
+        self._is_fast = self._settings.fast_failover or self._local_copy.restored_ms is not None
         if self._manual.can_start or self._is_fast:
             return
         delay_ms = min(DELAY_MAX_MS, self._settings.node_timeout_ms // 4)
-        self._rank = ranking.rank(self._members, self._replication)
+        self._rank = ranking.rank(self._members, self._local_copy)
         jitter_ms = min(delay_ms, self._jitter_max_ms())
         wait_ms = delay_ms + self._env.rng.randint(0, jitter_ms) + self._rank * RANK_DELAY_MS
         self._start_ms += wait_ms
         self._outbox.trace(
             "warning",
             f"Start of election delayed for {wait_ms} milliseconds "
-            f"(rank #{self._rank}, offset {self._replication.offset}).",
+            f"(rank #{self._rank}, offset {self._local_copy.offset}).",
         )
 
     def _jitter_max_ms(self) -> int:
@@ -71,7 +71,7 @@ class ElectionTimer:
 
     def update_rank(self) -> None:
         is_ranked = not (self._manual.can_start or self._is_fast)
-        if is_ranked and (rank := ranking.rank(self._members, self._replication)) > self._rank:
+        if is_ranked and (rank := ranking.rank(self._members, self._local_copy)) > self._rank:
             self._start_ms += (rank - self._rank) * RANK_DELAY_MS
             self._rank = rank
             self._outbox.trace("warning", f"Replica rank updated to #{rank}.")
@@ -90,9 +90,7 @@ class ElectionTimer:
             return self._start_ms
         # The request of a better replica waits for its disk, which may be as slow as ours.
         delay_ms = self._outbox.disk_allowance_ms + FAST_RANK_DELAY_MS * self._is_fast
-        return self._start_ms + (
-            delay_ms and ranking.strict_rank(self._members, self._replication) * delay_ms
-        )
+        return self._start_ms + (delay_ms and ranking.strict_rank(self._members, self._local_copy) * delay_ms)
 
     def _timeout_ms(self) -> int:
         return self._settings.election_ms + max(self._outbox.disk_allowance_ms, self._late_vote_ms)

@@ -19,7 +19,7 @@ class Eligibility:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _manual: ManualFailoverStatus
 
     def __post_init__(self) -> None:
@@ -33,13 +33,13 @@ class Eligibility:
         )
 
     def obstacle(self) -> Obstacle | None:
-        return data_obstacle(self._env, self._members, self._replication)
+        return data_obstacle(self._env, self._members, self._local_copy)
 
     def note_record(self, record: SyncRecord | None) -> None:
-        if self._replication.data.state is DataState.RESTORED and record is not None and record.members:
+        if self._local_copy.data.state is DataState.RESTORED and record is not None and record.members:
             # The record shows that the primary had cluster-write-acks, even if this node has not. Files that
             # are not proven complete may then lack acknowledged writes.
-            self._replication.doubt_data()
+            self._local_copy.doubt_data()
 
     def primary_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
@@ -50,14 +50,14 @@ class Eligibility:
             return primary
         if self._manual.is_pending or not primary.failed or self._env.settings.replica_no_failover:
             return None
-        return None if awaits_better_data(self._env, self._members, self._replication, primary) else primary
+        return None if awaits_better_data(self._env, self._members, self._local_copy, primary) else primary
 
     def is_data_unfit(self) -> bool:
         """Returns whether this replica's data is too old or incomplete for a failover, and logs the
         reason.
         """
         if self._manual.can_start and (
-            self._replication.data.state.is_complete
+            self._local_copy.data.state.is_complete
             or self.replaces_restarted()
             or not self._env.settings.write_acks
         ):
@@ -70,7 +70,7 @@ class Eligibility:
         return bool(reason)
 
     def replaces_restarted(self) -> bool:
-        return self._manual.is_chosen and self._replication.primary_is_comparing
+        return self._manual.is_chosen and self._local_copy.primary_is_comparing
 
     def may_win(self, record: SyncRecord | None) -> bool:
         """Returns whether our data allows us to win, given the shard's newest in-sync record.
@@ -79,12 +79,12 @@ class Eligibility:
         replica must then check the age of its data by itself.
         """
         if record is None or not record.members:
-            return self._manual.can_start or not self._replication.is_too_old()
+            return self._manual.can_start or not self._local_copy.is_too_old()
         return self.replaces_restarted() or not self._has_synced_from_rival(record)
 
     def _has_synced_from_rival(self, record: SyncRecord) -> bool:
         """Returns whether our data comes from a primary that the record's author has overtaken. That sync may
         have discarded writes which we had acknowledged to the author.
         """
-        source = self._replication.data_source if self._members.me.node_id in record.members else None
+        source = self._local_copy.data_source if self._members.me.node_id in record.members else None
         return source is not None and source[0] != record.primary_id and source[1] < record.config_epoch

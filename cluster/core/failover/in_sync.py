@@ -45,7 +45,7 @@ class InSyncSets:
     _slot_map: parts.SlotMap
     _votes: parts.Votes
     _promises: parts.Promises
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _records: SyncRecords
     _lease: ReadLease
     _reelection: Reelection
@@ -76,9 +76,9 @@ class InSyncSets:
         if (
             self._slot_map.can_be_failed_over()
             and not self.is_proposing()
-            and not self._replication.is_comparing_data
+            and not self._local_copy.is_comparing_data
         ):
-            self._replication.note_served(replication_id)
+            self._local_copy.note_served(replication_id)
             self._propose(members)
 
     def is_proposing(self) -> bool:
@@ -109,7 +109,7 @@ class InSyncSets:
             # they have our next one, so nothing counts as agreed.
             self.agreed = None
         if self.agreed is None:
-            self._replication.keep_in_sync(tuple(sorted(self.holders())))
+            self._local_copy.keep_in_sync(tuple(sorted(self.holders())))
         known = self._votes.records.get(me.node_id)
         version, fence = (known.version, known.vote_fence) if known is not None else (0, 0)
         step = REPLICA_LEASE_STEP if self._wants_replica_lease(members) else 1
@@ -187,7 +187,7 @@ class InSyncSets:
         if self.agreed != self.proposed:
             self.agreed = self.proposed
             if self.agreed != (self._me.node_id,):
-                self._replication.keep_in_sync(self.agreed or ())
+                self._local_copy.keep_in_sync(self.agreed or ())
             outbox.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
             outbox.emit(InSyncChanged())
 
@@ -254,7 +254,7 @@ class InSyncSets:
         """
         record = self._records.about(self._me)
         if record is None or (record.primary_id, record.members) != (
-            self._replication.linked_to,
+            self._local_copy.linked_to,
             (self._me.node_id,),
         ):
             return ""
@@ -271,7 +271,7 @@ class InSyncSets:
             return set()
         me = self._me.node_id
         # No write is acknowledged while the record names only this node, so the previous set has them all.
-        return {record.primary_id, *record.members} - {me} or {*self._replication.last_in_sync} - {me}
+        return {record.primary_id, *record.members} - {me} or {*self._local_copy.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
         """Asks the other primaries to record the replica `successor_id` as in sync, so that they may vote for

@@ -58,7 +58,7 @@ class ManualFailover:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _status: ManualFailoverStatus
     _candidate: Candidate
     _config_epoch: ConfigEpoch
@@ -98,7 +98,7 @@ class ManualFailover:
             raise CommandRefused("ERR I'm a replica but my master is unknown to me")
         if not mode and (primary.failed or not primary.reachable):
             raise CommandRefused("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
-        if not mode and (flaw := _FLAWS.get(self._replication.data.state)):
+        if not mode and (flaw := _FLAWS.get(self._local_copy.data.state)):
             raise CommandRefused(f"ERR This replica {flaw}")
         self.abandon()
         if mode == "TAKEOVER":
@@ -193,7 +193,7 @@ class ManualFailover:
         if (
             source is not self._members.my_primary()
             or self._status.is_pending
-            or self._replication.data.state in _FLAWS
+            or self._local_copy.data.state in _FLAWS
         ):
             return
         if me.health.is_sick or me.no_failover:
@@ -244,7 +244,7 @@ class ManualFailover:
     def _catch_up(self) -> None:
         now_ms, outbox = self._env.now_ms, self._outbox
         primary = self._members.my_primary()
-        if self._primary_offset is not None and self._replication.offset >= self._primary_offset:
+        if self._primary_offset is not None and self._local_copy.offset >= self._primary_offset:
             outbox.trace("warning", "All master replication stream processed, manual failover can start.")
             self._status.apply(ManualEvent.REACH_OFFSET)
         elif now_ms >= self._next_ms:
@@ -264,14 +264,14 @@ class ManualFailover:
         if self._env.now_ms < self._next_ms:
             return
         self._next_ms = self._env.now_ms + REPEAT_MS
-        if replica is None or self._replication.status_number <= self._paused_status:
+        if replica is None or self._local_copy.status_number <= self._paused_status:
             return
-        awaits_acks = self._replication.awaits_acks and self._env.now_ms < self._paused_ms + LAST_ACKS_MS
+        awaits_acks = self._local_copy.awaits_acks and self._env.now_ms < self._paused_ms + LAST_ACKS_MS
         # The successor must get the DEL of a running MIGRATE, or both shards would have its keys.
-        if awaits_acks or self._replication.is_migrating_keys:
+        if awaits_acks or self._local_copy.is_migrating_keys:
             self._next_ms = self._env.now_ms + CATCH_UP_MS
             return
-        self._outbox.send(replica, PausedOffset(*self._outbox.header(), self._replication.offset))
+        self._outbox.send(replica, PausedOffset(*self._outbox.header(), self._local_copy.offset))
 
     def receive_pause_request(self, source: Peer) -> None:
         if self._me.is_replica or source.primary_id != self._me.node_id:
@@ -288,7 +288,7 @@ class ManualFailover:
         self._status.apply(ManualEvent.PAUSE)
         self._status.ends_ms = self._env.now_ms + TIMEOUT_MS
         self._replica_id = source.node_id
-        self._paused_status = self._replication.status_number
+        self._paused_status = self._local_copy.status_number
         self._next_ms = self._env.now_ms
         self._outbox.trace("warning", f"Manual failover requested by replica {source.node_id}.")
         self._pause()

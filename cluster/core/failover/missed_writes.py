@@ -20,11 +20,11 @@ def notify_replicas(outbox: parts.Outbox, members: parts.Members, saved: WritesS
             outbox.send(peer, LastWrite(*outbox.header(), saved.offset))
 
 
-def may_return(members: parts.Members, replication: parts.Replication) -> bool:
+def may_return(members: parts.Members, local_copy: parts.LocalCopy) -> bool:
     """Whether the primary may still return with the writes that this replica has missed. It cannot if a new
     node runs at its address, because it has then lost its disk.
     """
-    if not replication.has_missed_writes or (primary := members.my_primary()) is None:
+    if not local_copy.has_missed_writes or (primary := members.my_primary()) is None:
         return False
     return not any(
         peer is not primary and peer.machine == primary.machine and not peer.seems_down()

@@ -36,10 +36,10 @@ LOG_TEXTS = {
 
 
 def data_obstacle(
-    env: parts.Environment, members: parts.Members, replication: parts.Replication
+    env: parts.Environment, members: parts.Members, local_copy: parts.LocalCopy
 ) -> Obstacle | None:
     """Returns what keeps this replica from standing for election with the data that it has, or None."""
-    settings, state = env.settings, replication.data.state
+    settings, state = env.settings, local_copy.data.state
     if state is DataState.DIVERGED:
         return Obstacle.APPLY_ERROR
     if state is DataState.DAMAGED:
@@ -48,9 +48,9 @@ def data_obstacle(
     # just restarted empty. Files that may lack the latest writes will do only without cluster-write-acks.
     has_data = state >= (DataState.PROVEN if settings.write_acks else DataState.RESTORED)
     needs_data = settings.write_acks or settings.replica_validity_factor
-    if replication.syncing or state.is_discarded or (needs_data and not has_data):
+    if local_copy.syncing or state.is_discarded or (needs_data and not has_data):
         return Obstacle.NO_DATA
-    if missed_writes.may_return(members, replication) and settings.replica_validity_factor:
+    if missed_writes.may_return(members, local_copy) and settings.replica_validity_factor:
         return Obstacle.MISSED_WRITES
     # An in-sync replica has every acknowledged write at any age, and the voters know who is in sync.
-    return Obstacle.DATA_TOO_OLD if replication.is_too_old() and not settings.write_acks else None
+    return Obstacle.DATA_TOO_OLD if local_copy.is_too_old() and not settings.write_acks else None

@@ -22,9 +22,9 @@ def siblings(members: parts.Members) -> list[Peer]:
     return [members.peers[node_id] for node_id in ids if node_id != members.me.node_id]
 
 
-def rank(members: parts.Members, replication: parts.Replication) -> int:
+def rank(members: parts.Members, local_copy: parts.LocalCopy) -> int:
     """Returns how many replicas should stand for election before this one. A random delay breaks ties."""
-    ours = -replication.offset, preference(members.me)
+    ours = -local_copy.offset, preference(members.me)
     return sum(
         (-each.replication_offset, preference(each)) < ours
         for each in siblings(members)
@@ -32,12 +32,12 @@ def rank(members: parts.Members, replication: parts.Replication) -> int:
     )
 
 
-def strict_rank(members: parts.Members, replication: parts.Replication) -> int:
+def strict_rank(members: parts.Members, local_copy: parts.LocalCopy) -> int:
     """Returns the rank for an election without a random delay, in which the node id breaks ties.
 
     A replica that has not answered our probe may be ahead of us, and is ranked first until it does.
     """
-    ours = -replication.offset, preference(members.me), members.me.node_id
+    ours = -local_copy.offset, preference(members.me), members.me.node_id
     return sum(
         bool(each.ping_sent_ms) or (-each.replication_offset, preference(each), each.node_id) < ours
         for each in siblings(members)

@@ -59,7 +59,7 @@ class Reelection:
     _voters: parts.Voters
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _announcer: Announcer
 
     def __post_init__(self) -> None:
@@ -111,7 +111,7 @@ class Reelection:
         """Returns when to request votes next. A restarted primary has probably asked for the election against
         it. A re-election would void that one and disturb those of other shards, so it gives them time to end.
         """
-        delay_ms = self._env.settings.election_ms if self._replication.is_comparing_data else 0
+        delay_ms = self._env.settings.election_ms if self._local_copy.is_comparing_data else 0
         return max(self._request.due_ms, self._wanted_since_ms + delay_ms)
 
     def _request_votes(self) -> None:

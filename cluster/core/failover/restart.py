@@ -1,7 +1,7 @@
 """Makes a restarted primary check whether a replica has newer data before it serves.
 
 The primary's files may be old, truncated or missing, whatever its settings say. So it serves no client and no
-sync (`Replication.is_comparing_data`) until it has compared the replication position that it loaded with the
+sync (`LocalCopy.is_comparing_data`) until it has compared the replication position that it loaded with the
 positions that its replicas report in their replication handshakes. If a replica has a better copy, the
 primary asks it to start a forced failover. Otherwise the primary serves.
 
@@ -53,7 +53,7 @@ class Restart:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _identity: parts.Identity
     _records: SyncRecords
@@ -87,17 +87,17 @@ class Restart:
     def restore(self, saved: Iterable[Peer]) -> None:
         # If the files were already damaged at the last start, that run has overwritten the saved failure
         # flags, so any member may have been down.
-        is_unknown = self._replication.saved_data == DAMAGED_FILES
+        is_unknown = self._local_copy.saved_data == DAMAGED_FILES
         self._long_absent = {peer.node_id for peer in saved if peer.failing or is_unknown}
 
     def data_loaded(self, loaded: DataReport) -> None:
         if self._me.is_replica or not self._has_slots():
             return
         self.loaded, self._started_ms = loaded, self._env.now_ms
-        self._served_id_at_start = self._replication.served_id
+        self._served_id_at_start = self._local_copy.served_id
         self._replicas_at_start = self._replica_ids()
         if self._replicas_at_start:
-            self._replication.begin_comparing(loaded.state)
+            self._local_copy.begin_comparing(loaded.state)
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
     def compare_again(self, data: DataReport) -> None:
@@ -108,13 +108,13 @@ class Restart:
         self.loaded, self._is_old_copy = data, True
         self.data_loaded(data)
         if not self._me.is_replica:
-            self._replication.begin_comparing(data.state)
+            self._local_copy.begin_comparing(data.state)
 
     def joined(self) -> None:
         """Restarts the wait once this node has joined. If its address has changed, its replicas could not
         find it until now.
         """
-        if self._replication.is_comparing_data:
+        if self._local_copy.is_comparing_data:
             self._started_ms = self._env.now_ms
 
     def _has_slots(self) -> bool:
@@ -162,22 +162,22 @@ class Restart:
         return is_up and had_time and not self._members.same_shard(peer, self._me)
 
     def replica_reported(self, report: ReplicaReported) -> None:
-        replication = self._replication
+        local_copy = self._local_copy
         if self.loaded is None or self._me.is_replica or self._members.get(report.node_id) is None:
             return
-        if not replication.is_comparing_data and report.node_id in self._reports:
+        if not local_copy.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = self._env.now_ms, report
-        if not replication.is_comparing_data and self._better_replicas(self.loaded):
-            replication.begin_comparing(self.loaded.state)
-        if replication.is_comparing_data:
+        if not local_copy.is_comparing_data and self._better_replicas(self.loaded):
+            local_copy.begin_comparing(self.loaded.state)
+        if local_copy.is_comparing_data:
             self._decide(self.loaded)
 
     @property
     def may_yield(self) -> bool:
         """Whether this primary is comparing its data, or will once a late replica reports."""
         has_late_replica = self.loaded is not None and bool(self._replicas_at_start - self._reports.keys())
-        return not self._me.is_replica and (self._replication.is_comparing_data or has_late_replica)
+        return not self._me.is_replica and (self._local_copy.is_comparing_data or has_late_replica)
 
     def keep_loaded_data(self) -> None:
         """Makes this restarted primary serve the data that it loaded, without waiting to learn whether a
@@ -187,12 +187,12 @@ class Restart:
         self._end()
 
     def _end(self) -> None:
-        self._replication.end_comparing()
+        self._local_copy.end_comparing()
         self.loaded = None
         self._reports.clear()
 
     def deadline_ms(self) -> int | None:
-        is_due = self.loaded is not None and self._replication.is_comparing_data
+        is_due = self.loaded is not None and self._local_copy.is_comparing_data
         return max(self._next_check_ms, self._env.now_ms) if is_due else None
 
     def tick(self) -> None:
@@ -200,7 +200,7 @@ class Restart:
             return
         if self._me.is_replica or not self._has_slots():
             self._end()
-        elif self._replication.is_comparing_data and self._env.now_ms >= self._next_check_ms:
+        elif self._local_copy.is_comparing_data and self._env.now_ms >= self._next_check_ms:
             self._next_check_ms = self._env.now_ms + CHECK_MS
             self._decide(self.loaded)
 
@@ -213,7 +213,7 @@ class Restart:
         if self._must_wait(better):
             return
         if not better:
-            self._replication.end_comparing()
+            self._local_copy.end_comparing()
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             if self._is_strict() and self._decisive_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
@@ -233,7 +233,7 @@ class Restart:
         self._hand_over(self._members.peers[self._best(eligible)])
 
     def _merit(self) -> str:
-        return "an intact copy" if self._replication.data.state is DataState.DAMAGED else "newer data"
+        return "an intact copy" if self._local_copy.data.state is DataState.DAMAGED else "newer data"
 
     def _ineligibility_reason(self, node_id: str) -> str:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
@@ -300,7 +300,7 @@ class Restart:
         have writes that our files lack.
         """
         earlier = {self._served_id_at_start} if self._is_from_older_rival(data) else set()
-        return earlier | {self._replication.served_id}
+        return earlier | {self._local_copy.served_id}
 
     def _is_strict(self) -> bool:
         return bool(self._env.settings.write_acks and self._in_sync_ids())
@@ -392,7 +392,7 @@ class Restart:
         # If we voted for a successor before the restart, it may have won without our hearing of it. With a
         # list of voters, a re-election settles that, so we need not wait.
         may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
-        is_settled = (bool(up_to_date) or self._replication.data.state.is_complete) and not may_be_replaced
+        is_settled = (bool(up_to_date) or self._local_copy.data.state.is_complete) and not may_be_replaced
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
             if waited_ms > self._timeout_ms():
                 self.needs_operator = any(self._members.peers[each].failing for each in needed)
@@ -414,7 +414,7 @@ class Restart:
         """
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
-        is_complete = self._replication.data.state.is_complete
+        is_complete = self._local_copy.data.state.is_complete
         return RECONNECT_MS if replica.fail_holds() or is_complete else self._timeout_ms()
 
     def _hand_over(self, successor: Peer) -> None:
@@ -457,20 +457,20 @@ class Restart:
             # The sender may be our new primary, whose claim has not arrived yet. Declining is safe, because a
             # primary with slots ignores that and asks again. One without slots has only the record of a
             # migration that our newer data no longer has.
-            if is_our_primary and self._replication.primary_is_comparing:
+            if is_our_primary and self._local_copy.primary_is_comparing:
                 ack = RestartedWithoutDataAck(*self._outbox.header(), has_data=False)
                 self._outbox.answer(source, ack)
             return
-        if self._replication.data.state is DataState.DIVERGED:
+        if self._local_copy.data.state is DataState.DIVERGED:
             return  # We may not take over, but the primary must not conclude that we have no data either.
-        if is_our_primary and self._replication.data.state.is_complete and self._replication.syncing:
+        if is_our_primary and self._local_copy.data.state.is_complete and self._local_copy.syncing:
             # A full sync that began before the primary restarted will not finish. Answer later: we still have
             # our old data once that link closes.
             return
         # Older releases ask every in-sync replica without comparing data, so accept such a request only if
         # this replica has synced since its own start.
-        was_chosen = is_our_primary and self._replication.primary_is_comparing
-        has_data = was_chosen or (is_our_primary and self._replication.data.state.is_complete)
+        was_chosen = is_our_primary and self._local_copy.primary_is_comparing
+        has_data = was_chosen or (is_our_primary and self._local_copy.data.state.is_complete)
         self._outbox.answer(source, RestartedWithoutDataAck(*self._outbox.header(), has_data))
         if has_data:
             try:

@@ -56,7 +56,7 @@ class StepDown:
     _members: parts.Members
     _voters: parts.Voters
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _prober: Prober
     _candidate: Candidate
     _manual: ManualFailover
@@ -113,7 +113,7 @@ class StepDown:
 
     def _due_ms(self) -> int | None:
         is_due = (self._is_unfit() or self._passed_over()) and self._slot_map.can_be_failed_over()
-        if not is_due or self._replication.is_comparing_data:
+        if not is_due or self._local_copy.is_comparing_data:
             return None
         return max(self._env.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
 

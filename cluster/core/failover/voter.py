@@ -76,7 +76,7 @@ class Voter:
     _voters: parts.Voters
     _epochs: parts.Epochs
     _votes: parts.Votes
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _records: SyncRecords
     _crashes: Crashes
@@ -233,7 +233,7 @@ class Voter:
         if primary is None:
             return "it is not a replica of a known master"
         may_step_down = self._voters.primary_may_vote() or (
-            self._replication.is_comparing_data and self._voters.needs_every_vote()
+            self._local_copy.is_comparing_data and self._voters.needs_every_vote()
         )
         if primary is self._members.me and source is not primary and not may_step_down:
             return "it would replace this node"

@@ -54,7 +54,7 @@ class VoterChanges:
     _outbox: parts.Outbox
     _members: parts.Members
     _voters: parts.Voters
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _management: parts.Management
     _records: SyncRecords
     _in_sync: InSyncSets
@@ -181,7 +181,7 @@ class VoterChanges:
         known = self._voters.unsharded_list
         if known is None or known.ballot != self._me.config_epoch:
             return False
-        if self._replication.is_comparing_data or self._is_fenced(self._me):
+        if self._local_copy.is_comparing_data or self._is_fenced(self._me):
             return False
         stored_by = dict.fromkeys((self._me.node_id, *self._stored_by), ())
         return self._voters.is_majority(stored_by) and self._in_sync.is_on_majority()

@@ -29,7 +29,7 @@ class OldCopy:
     _members: parts.Members
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _roles: Roles
     _slots: Slots
     _records: SyncRecords
@@ -80,12 +80,12 @@ class OldCopy:
     def doubt_data(self) -> None:
         """Keeps a replica from being elected, and makes a primary compare its data before it serves."""
         self._has_taken_over = False
-        self._replication.doubt_data()
+        self._local_copy.doubt_data()
         self._roles.abandon_failover()
         if not self._me.is_replica:
             self._in_sync.abandon()
-            self._replication.begin_comparing(self._replication.data.state)
-            self._outbox.emit(DataDoubted(self._replication.data.state))
+            self._local_copy.begin_comparing(self._local_copy.data.state)
+            self._outbox.emit(DataDoubted(self._local_copy.data.state))
 
     def adopt(self, answers: Collection[IdStatus]) -> None:
         self._outbox.trace(

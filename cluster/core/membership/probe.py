@@ -131,7 +131,7 @@ class Prober:
     _outbox: parts.Outbox
     _members: parts.Members
     _voters: parts.Voters
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _round_trip: RoundTrip
     _listener: ProbeListener
 
@@ -328,13 +328,13 @@ class Prober:
             epoch,
             number,
             self._members.view_hash,
-            self._replication.offset,
+            self._local_copy.offset,
             accusation(peer),
             *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
         )
 
     def _own_health(self) -> tuple[int, int, bool, str, int]:
-        me, saved = self._me, self._replication.saved_position
+        me, saved = self._me, self._local_copy.saved_position
         return me.health, me.priority, me.link_down, saved.id, saved.offset
 
     def announce_health(self, coordinator_id: str) -> None:
@@ -465,7 +465,7 @@ class Prober:
             epoch,
             message.number,
             self._members.view_hash,
-            self._replication.offset,
+            self._local_copy.offset,
             accusation(source),
             stale,
             voted_out,

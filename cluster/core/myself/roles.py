@@ -25,7 +25,7 @@ class Roles:
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _votes: parts.Votes
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _announcer: Announcer
     abandon_failover: Callable[[], None]
 
@@ -40,10 +40,10 @@ class Roles:
         """
         me = self._me
         has_all_writes = self._has_all_acknowledged_writes()
-        self._replication.follow(primary.node_id, same_data=same_data, has_all_writes=has_all_writes)
+        self._local_copy.follow(primary.node_id, same_data=same_data, has_all_writes=has_all_writes)
         if not same_data and primary.node_id != me.primary_id:
             me.is_loading = True
-        me.is_loading |= self._replication.is_comparing_data
+        me.is_loading |= self._local_copy.is_comparing_data
         self._members.set_primary(me, primary.node_id)
         self._members.set_my_claims(0)
         me.shard_id = ""
@@ -76,7 +76,7 @@ class Roles:
         refuse to elect it.
         """
         record = self._votes.records.get(self._me.node_id)
-        return record is not None and bool(record.members) and self._replication.data.state.is_complete
+        return record is not None and bool(record.members) and self._local_copy.data.state.is_complete
 
     def promote(self, claims: int, shard_id: str) -> None:
         """Makes this node the primary of a shard, and announces that it claims the slots in the bitmap
@@ -86,7 +86,7 @@ class Roles:
         me.shard_id = shard_id
         self._members.set_primary(me, None)
         me.is_loading = False
-        self._replication.promoted()
+        self._local_copy.promoted()
         self._members.set_my_claims(claims)
         self._announcer.claim()
         self.emit_role()
@@ -97,7 +97,7 @@ class Roles:
         self.abandon_failover()
         self._members.set_primary(me, None)
         me.shard_id, me.is_loading = shard_id, False
-        self._replication.leave_shard()
+        self._local_copy.leave_shard()
         self._outbox.save(durable=True)
         self._announcer.claim()
         self.emit_role()
@@ -109,7 +109,7 @@ class Roles:
         self._epochs.set_config_epoch(view.peers[self._me.node_id].config_epoch)
         self._members.adopt_view(view)
         if self._me.is_replica:
-            self._replication.leave_shard()
+            self._local_copy.leave_shard()
         self._slot_map.adopt_view(view)
 
     def leave_shard(self, *, takes_new_id: bool) -> None:

@@ -6,12 +6,12 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.epochs import Epochs
 from starling.cluster.core.state.identity import Identity
+from starling.cluster.core.state.local_copy import LocalCopy
 from starling.cluster.core.state.management import Management
 from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.cluster.core.state.promises import Promises
-from starling.cluster.core.state.replication import Replication
 from starling.cluster.core.state.slot_map import SlotMap
 from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.state.votes import Votes
@@ -32,7 +32,7 @@ class State:
         self.epochs = Epochs(outbox, me, base.current_epoch)
         self.votes = Votes(env, members, self.voters)
         self.promises = Promises(env, outbox, members, self.voters, self.votes)
-        self.replication = Replication(env, outbox, members, data)
+        self.local_copy = LocalCopy(env, outbox, members, data)
         self.management = Management(env, outbox, members)
 
     def _header(self) -> tuple[str, int]:

@@ -188,7 +188,7 @@ class NodeCoreHost:
         requests and sharded Pub/Sub subscribers, which may now have to be served or redirected.
         """
         self._cluster.standalone.primary_changed()  # This must come before any client learns of it.
-        if self._data_set.is_loaded and self._core.replication.acts_as_primary:
+        if self._data_set.is_loaded and self._core.local_copy.acts_as_primary:
             self._server.replication.pinned = None
         self._server.refresh()
         self._cluster.open_slots.update()

@@ -147,7 +147,7 @@ class StateFiles:
         is_first, self.error = not self.error, error_text(error)
         text = f"Could not write {self._name}: {self.error}"
         core, on_disk = self._core, self._on_disk
-        is_withdrawal = on_disk and on_disk.proof not in (None, core.replication.saved_data)
+        is_withdrawal = on_disk and on_disk.proof not in (None, core.local_copy.saved_data)
         is_extra = is_withdrawal or any(isinstance(each.message, DiskChecked) for _, each in self._held)
         may_go_on = self.writer.is_durable or is_extra or (on_disk and core.settings.sick_failover)
         if not (is_shortage(error) or (may_go_on and isinstance(error, OSError))):

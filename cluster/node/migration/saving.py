@@ -82,7 +82,7 @@ class ImportSaver:
         server = self._server
         # During a pause, as for a manual failover, the replication offset must stand still.
         is_busy = server.loading or server.paused(writes=True)
-        return self._core.replication.acts_as_primary and server.replication.primary is None and not is_busy
+        return self._core.local_copy.acts_as_primary and server.replication.primary is None and not is_busy
 
     def _add(self, number: int) -> _Request:
         server = self._server

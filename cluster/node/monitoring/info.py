@@ -92,7 +92,7 @@ class NodeInfo:
             if self.cluster is not None:
                 lags["cluster_config_save_status"] = "ok" if self.cluster.driver.is_config_saved else "err"
                 lags["cluster_node_health"] = self.cluster.core.me.health.label
-                lags["cluster_data_state"] = self.cluster.core.replication.data.state.label
+                lags["cluster_data_state"] = self.cluster.core.local_copy.data.state.label
                 lags |= self._unstored_fields()
                 replication = self.clients.server.replication
                 lags |= succession_fields(self.cluster.core, replication, self.world.now_ms())

@@ -53,7 +53,7 @@ def _why_no_successor(server: Server, core: Core) -> str:
     replication = server.replication
     if server.options.cluster_write_acks and replication.awaits_aof():
         return "it is writing its first AOF"
-    if core.replication.is_lagging and not (replication.divergence.error or _primary_is_gone(server)):
+    if core.local_copy.is_lagging and not (replication.divergence.error or _primary_is_gone(server)):
         return "it lags behind its primary"
     return ""
 

@@ -26,8 +26,8 @@ def succession_fields(core: Core, replication: Replication, now_ms: int) -> dict
 def _successor_status(core: Core) -> str:
     if obstacle := core.succession_obstacle:
         return obstacle.value
-    is_current = core.replication.data.state is DataState.CURRENT and not core.replication.is_lagging
-    return "ok" if is_current and core.replication.data_age_ms <= _LAG_MAX_MS else "behind"
+    is_current = core.local_copy.data.state is DataState.CURRENT and not core.local_copy.is_lagging
+    return "ok" if is_current and core.local_copy.data_age_ms <= _LAG_MAX_MS else "behind"
 
 
 def _in_sync_ids(core: Core, replication: Replication, now_ms: int) -> set[str]:

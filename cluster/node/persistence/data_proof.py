@@ -74,7 +74,7 @@ class DataProof:
 
     def verify(self, loaded: DataReport, file_state: DataState) -> DataLoaded:
         """Finds the state of the data that was loaded at startup, and what stays true in nodes.conf."""
-        saved, verified = self._core.replication.saved_data, None
+        saved, verified = self._core.local_copy.saved_data, None
         self._is_running, self._may_have_proof = True, saved is not None and saved.is_complete
         state = self._state_of(loaded, file_state, saved)
         if state is DataState.DAMAGED:
@@ -166,14 +166,14 @@ class DataProof:
         self._writer.wait_until_saved(timeout_ms)
         if self._may_have_proof and self._writer.save_error and not is_kept_true:
             raise OSError(f"can't update cluster config file: {self._writer.save_error}")
-        self._save(self._core.replication.saved_data)
+        self._save(self._core.local_copy.saved_data)
 
     def stop(self, *, has_snapshot: bool) -> None:
         """Records the last position at a clean shutdown, which a final save or fsync has reached."""
         replication = self._replication
         is_counted = replication.backlog is not None and not replication.awaits_aof()
         if self._is_running and is_counted and self._has_all_writes() and not self._is_unfit():
-            self._save(SavedData(Coverage.FINAL, replication.position(), self._core.replication.data_source))
+            self._save(SavedData(Coverage.FINAL, replication.position(), self._core.local_copy.data_source))
         if self._is_running and (has_snapshot or self._options.appendonly):
             self._writes.report()
         self._is_running = False
@@ -186,11 +186,11 @@ class DataProof:
 
     def _is_unfit(self) -> bool:
         """Returns whether the data has a defect that a restart would hide."""
-        is_old = self._core.replication.is_outdated()
+        is_old = self._core.local_copy.is_outdated()
         return is_old or self._replication.data.state.is_flawed or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:
-        aof, saved = self._aof, self._core.replication.saved_data
+        aof, saved = self._aof, self._core.local_copy.saved_data
         has_old_aof = self._options.appendonly and not aof.matches_memory
         if self._replication.data.state is DataState.DAMAGED or (has_old_aof and saved == DAMAGED_FILES):
             return DAMAGED_FILES
@@ -211,7 +211,7 @@ class DataProof:
         """Describes the AOF from before a full sync. It stays complete, because a replica's acks do not count
         until it has a new one. Primaries of older releases count them, however.
         """
-        saved, primary = self._core.replication.saved_data, self._core.members.my_primary()
+        saved, primary = self._core.local_copy.saved_data, self._core.members.my_primary()
         if primary is None or not primary.supports(Capability.AGREED_VOTERS):
             return self._partial()
         if saved is not None and saved.coverage is Coverage.GROWING:
@@ -219,7 +219,7 @@ class DataProof:
         return saved
 
     def _growing(self, position: Position) -> SavedData | None:
-        saved, source = self._core.replication.saved_data, self._core.replication.data_source
+        saved, source = self._core.local_copy.saved_data, self._core.local_copy.data_source
         try:
             self._acks.append(position)
         except RESOURCE_ERRORS as error:
@@ -233,17 +233,17 @@ class DataProof:
         return SavedData(Coverage.GROWING, position, source)
 
     def _partial(self) -> SavedData | None:
-        core, saved = self._core, self._core.replication.saved_data
+        core, saved = self._core, self._core.local_copy.saved_data
         if not core.me.is_replica:
             return None
-        if core.replication.data.state.is_complete and self._aof.matches_memory:
+        if core.local_copy.data.state.is_complete and self._aof.matches_memory:
             position = self._replication.position()
             if saved is None or saved.position.id != position.id:
                 return SavedData(Coverage.PARTIAL, position)
         return saved and SavedData(Coverage.PARTIAL, saved.position)
 
     def _save(self, saved: SavedData | None) -> None:
-        before = self._core.replication.saved_data
+        before = self._core.local_copy.saved_data
         is_complete = saved is not None and saved.is_complete
         if saved is not before and saved != before:
             self._core.execute(self._world.now_ms(), DataSaved(saved))

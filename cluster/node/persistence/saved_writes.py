@@ -26,7 +26,7 @@ class SavedWrites:
     def report(self) -> None:
         core, replication = self._core, self._replication
         self._reported_links = None
-        if core.me.is_replica or core.settings.write_acks or core.replication.is_comparing_data:
+        if core.me.is_replica or core.settings.write_acks or core.local_copy.is_comparing_data:
             return
         online = {each.node_id for each in replication.replicas if each.is_online}
         if unlinked := tuple(

@@ -48,7 +48,7 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
         return b"NOMASTERLINK Can't SYNC until `starling import` has finished"
     # If this node may have missed changes of the shared users, it accepts PSYNC only to learn the replica's
     # position, and must send no data.
-    is_report_only = core.replication.is_comparing_data and not core.shared.is_current
+    is_report_only = core.local_copy.is_comparing_data and not core.shared.is_current
     loaded = core.loaded_data
     # A replica that has the id which we took at the restart got its data from us.
     if (
@@ -58,10 +58,10 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     ):
         data = replica.data or _estimate(psync_id, psync_offset)
         may_be_newer = replica.data is not None or data.position.offset > loaded.position.offset
-        if core.replication.is_comparing_data or (may_be_newer and host.is_unchanged_since_start()):
+        if core.local_copy.is_comparing_data or (may_be_newer and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
             core.execute(host.world.now_ms(), report)
-    return COMPARING_DATA if core.replication.is_comparing_data or is_report_only else b""
+    return COMPARING_DATA if core.local_copy.is_comparing_data or is_report_only else b""
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:
@@ -104,9 +104,9 @@ def describe_data(server: Server) -> DataReport:
     # Without a recorded source, use this node's own id and config epoch. That is right for a former primary.
     # A restarted replica has its primary's epoch from nodes.conf, so its data is not taken for that of an
     # overtaken winner.
-    source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
+    source_id, epoch = core.local_copy.data_source or (core.me.node_id, core.me.config_epoch)
     rival_epoch = 0 if source_id == core.me.primary_id else epoch
-    if not state.is_flawed and (core.replication.is_outdated() or core.replication.has_missed_writes):
+    if not state.is_flawed and (core.local_copy.is_outdated() or core.local_copy.has_missed_writes):
         state = min(state, DataState.SUSPECT)
     content = Content.KEYS if slots else content
     return DataReport(position, content, state, is_durable, rival_epoch, primary_epoch)

@@ -50,7 +50,7 @@ class LinkWarnings:
 
     def _stalled_replicas(self, core: Core, now_ms: int) -> Iterator[tuple[Peer, str]]:
         server = self._server
-        if server.loading or core.replication.is_comparing_data:
+        if server.loading or core.local_copy.is_comparing_data:
             return
         links = server.replication.replicas
         active = {each.node_id for each in links if not each.is_online or each.lag_s(now_ms) < ACK_LAG_S}

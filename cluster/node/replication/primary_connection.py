@@ -228,7 +228,7 @@ class PrimaryConnection:
     def _check_lag(self) -> None:
         """A replica that is too far behind to be elected is catching up, even if its link never broke."""
         core, replication = self._server.core, self._replication
-        if core is not None and self._has_caught_up and core.replication.is_too_old():
+        if core is not None and self._has_caught_up and core.local_copy.is_too_old():
             primary = core.members.my_primary()
             if primary is not None and primary.replication_offset > replication.offset:
                 replication.catch_up_to(primary.replication_offset)

@@ -186,7 +186,7 @@ class ClientAdmission:
         if spec.name == "psync":
             # PSYNC reveals no data while this restarted primary compares its data with its replicas'. That
             # comparison must end before this node can become the coordinator.
-            return self._core.replication.is_comparing_data
+            return self._core.local_copy.is_comparing_data
         if session.origin.is_sentinel or spec.name.startswith(_FOR_REPAIRS):
             return True
         return spec.name.startswith(_FOR_KNOWN_ADMINS) and bool(self._core.shared.content.version)

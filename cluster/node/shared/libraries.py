@@ -66,7 +66,7 @@ class SharedLibraries:
         server, core = self._server, self._core
         if (
             server.replication.primary is not None
-            or not core.replication.acts_as_primary
+            or not core.local_copy.acts_as_primary
             or not core.shared.is_current
         ):
             return False

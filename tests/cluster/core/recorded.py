@@ -92,7 +92,7 @@ def formed(primaries: int, replicas: int = 0, *, run_ms: int = 0, **options: Any
     cluster = RecordedCluster(**options)
     cluster.form(primaries, replicas)
     assert cluster.agree() and all(node.core.is_ok for node in cluster.running())
-    cluster.until_all(lambda core: not core.me.is_replica or core.replication.data.state.is_complete, 10_000)
+    cluster.until_all(lambda core: not core.me.is_replica or core.local_copy.data.state.is_complete, 10_000)
     cluster.run(run_ms)
     return cluster
 

@@ -137,7 +137,7 @@ def execute(core: Core, command: AdminCommand) -> list[Effect]:
 def link_status(core: Core, offset: int, is_up: bool, fresh_ms: int, **more: bool) -> ReplicationStatus:
     """Does to the data's state what a replication link would, and returns the report for the core."""
     if core.me.is_replica:
-        core.replication.data.apply(DataEvent.CATCH_UP if is_up else DataEvent.FALL_BEHIND)
+        core.local_copy.data.apply(DataEvent.CATCH_UP if is_up else DataEvent.FALL_BEHIND)
     return ReplicationStatus(offset, is_up, fresh_ms, **more)
 
 

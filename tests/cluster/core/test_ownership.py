@@ -10,7 +10,7 @@ from tests.support.ownership import fields_with_several_writers, read_sources, w
 pytestmark = pytest.mark.xdist_group("ownership")
 
 CORE, STATE = "cluster/core/", "cluster/core/state/"
-PARTS = ("Outbox", "Members|Voters", "SlotMap", "Epochs|Votes|Promises", "Replication", "Management")
+PARTS = ("Outbox", "Members|Voters", "SlotMap", "Epochs|Votes|Promises", "LocalCopy", "Management")
 
 
 @pytest.fixture(scope="module")

@@ -181,8 +181,8 @@ def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caugh
     restart(replica)
     core = replica.node.core
     assert core is not None
-    assert not core.replication.data.state.is_complete
-    cluster.until(lambda: core.replication.data.state.is_complete, 10_000)
+    assert not core.local_copy.data.state.is_complete
+    cluster.until(lambda: core.local_copy.data.state.is_complete, 10_000)
     assert replica.node.server.databases[0].slots[3300][b"b"].value == b"2"
     assert first.node.replication.full_syncs == full_syncs
     first.crash()

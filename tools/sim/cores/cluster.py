@@ -479,7 +479,7 @@ class CoreCluster(BusSimulation):
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
         event = DataEvent.CATCH_UP if up else DataEvent.FALL_BEHIND
-        node.core.replication.data.apply(DataEvent.SERVE if primary_id is None else event)
+        node.core.local_copy.data.apply(DataEvent.SERVE if primary_id is None else event)
         node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
         if node.core.management.is_managed:
             node.core.execute(now_ms, self.autopilot.status(node))

@@ -25,11 +25,11 @@ def has_its_data(state: RunState, host: Machine, primary: Machine) -> bool:
     primary that has yet to learn of it.
     """
     core = host.core
-    if host not in state.members() or not is_reliable(state, host) or core.replication.syncing:
+    if host not in state.members() or not is_reliable(state, host) or core.local_copy.syncing:
         return False
     if core.me.is_replica:
-        return core.replication.data.state.is_complete and core.me.primary_id == primary.node_id
-    return bool(core.me.owned & primary.core.me.owned) and not core.replication.is_comparing_data
+        return core.local_copy.data.state.is_complete and core.me.primary_id == primary.node_id
+    return bool(core.me.owned & primary.core.me.owned) and not core.local_copy.is_comparing_data
 
 
 def must_be_replaced(state: RunState, dead: Machine) -> bool:

@@ -80,9 +80,9 @@ class Overlap:
             linked = {replica.node_id for replica in replication.replicas}
             if victim.node.server.slot_state.write_offset and not linked >= {it.node_id for it in held_up}:
                 return  # A new primary continues a migration without its predecessor, which may be dead.
-            awaited = [host for host in held_up if host.node_id in core.replication.last_in_sync]
+            awaited = [host for host in held_up if host.node_id in core.local_copy.last_in_sync]
             awaited = [host for host in awaited if liveness.has_its_data(state, host, victim)]
-            if core.me.owned and awaited and len(awaited) == len(core.replication.last_in_sync):
+            if core.me.owned and awaited and len(awaited) == len(core.local_copy.last_in_sync):
                 state.held_up[victim] = awaited if core.proposed_in_sync == (victim.node_id,) else []
                 self._supervisor.kill(victim)
 

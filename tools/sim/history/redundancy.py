@@ -23,7 +23,7 @@ def is_redundant(state: RunState, host: Machine) -> bool:
     if core.me.owned and not in_sync:
         # Either write acks are off, or a new primary does not know yet which replicas are in sync.
         return state.cluster.write_acks == 0
-    if primary is not host and not core.replication.is_comparing_data and is_reliable(state, primary):
+    if primary is not host and not core.local_copy.is_comparing_data and is_reliable(state, primary):
         # A primary without slots may have restarted empty without being marked so.
         return bool(core.me.owned) or _is_streaming(host, primary)
     others = [each for each in state.machines() if each not in (host, primary)]
@@ -47,7 +47,7 @@ def is_replaceable(state: RunState, host: Machine) -> bool:
     if primary is None or not is_redundant(state, host):
         return False
     core = primary.core
-    return core.proposed_in_sync == core.agreed_in_sync and not core.replication.is_comparing_data
+    return core.proposed_in_sync == core.agreed_in_sync and not core.local_copy.is_comparing_data
 
 
 def _primary_of(state: RunState, host: Machine) -> Machine | None:
@@ -62,7 +62,7 @@ def is_reliable(state: RunState, host: Machine) -> bool:
 
 def _has_synced(replica: Machine) -> bool:
     core = replica.core
-    return core.replication.data.state.is_complete and not core.replication.syncing
+    return core.local_copy.data.state.is_complete and not core.local_copy.syncing
 
 
 def _is_linked(replica: Machine, primary: Machine) -> bool:

@@ -63,6 +63,6 @@ class Service:
             return f"slot {slot}: {self._clients[slot].error}"
         # Too few nodes are left to acknowledge a write.
         has_primary = any(
-            each.core.serving[slot] and not each.core.replication.is_comparing_data for each in healthy
+            each.core.serving[slot] and not each.core.local_copy.is_comparing_data for each in healthy
         )
         return "" if has_primary else f"slot {slot} has no healthy primary"

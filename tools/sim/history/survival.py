@@ -42,7 +42,7 @@ def _may_restart(state: RunState, machine: Machine) -> bool:
     replica is back or another node has taken over its hostname or address.
     """
     core = machine.core
-    holders = {*core.replication.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
+    holders = {*core.local_copy.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
     lost = (state.lost[each] for each in holders if each in state.lost and each in core.peers)
     return not any(
         old.is_retired or not (state.setup.has_hostnames or old.host == host) for old, host in lost
@@ -74,7 +74,7 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
 
 def _is_only_copy(state: RunState, machine: Machine) -> bool:
     """After a failover during the founding, the former primary may not have synced when that ends."""
-    is_synced = any(each.core.replication.data.state.is_complete for each in state.replicas_of(machine))
+    is_synced = any(each.core.local_copy.data.state.is_complete for each in state.replicas_of(machine))
     return machine.is_member and bool(machine.core.me.owned) and not is_synced
 
 
@@ -124,7 +124,7 @@ def _is_calm(state: RunState) -> bool:
         and (state.setup.shape.is_unsharded or not each.core.me.is_replica)
         and not (
             each.core.voters.failing_ids
-            or each.core.replication.is_comparing_data
+            or each.core.local_copy.is_comparing_data
             or each.core.is_failing_over
         )
         for each in voters

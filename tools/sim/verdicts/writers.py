@@ -87,7 +87,7 @@ class Writers:
         missing, running = self.acknowledged(), self._state.running()
         for slot in self._clients:
             owner = self._owner(slot)
-            serves = owner.is_up and owner.core.serving[slot] and not owner.core.replication.is_comparing_data
+            serves = owner.is_up and owner.core.serving[slot] and not owner.core.local_copy.is_comparing_data
             holders = [it for it in running if it is owner or slot in it.core.importing or not serves]
             missing -= _stored(keys_of(slot)[2], holders)
         return missing

@@ -33,7 +33,7 @@ def check_migration(
     members: parts.Members,
     voters: parts.Voters,
     slot_map: parts.SlotMap,
-    replication: parts.Replication,
+    local_copy: parts.LocalCopy,
     slots: int,
     source_id: str,
     target_id: str,
@@ -58,7 +58,7 @@ def check_migration(
     for peer in (source, target):
         if peer.failing:
             raise CommandRefused(f"TRYAGAIN Node {peer.node_id} is not reachable")
-    if is_involved and replication.is_comparing_data:
+    if is_involved and local_copy.is_comparing_data:
         raise CommandRefused("TRYAGAIN This node has restarted and is comparing its data with its replicas")
     if not voters.can_reach_majority():
         raise CommandRefused("TRYAGAIN A majority of the primaries is not reachable")

@@ -67,7 +67,7 @@ class AtomicMigrations:
     _voters: parts.Voters
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _slots: Slots
     _records: SyncRecords
     grants: EpochGrants
@@ -123,7 +123,7 @@ class AtomicMigrations:
         else:
             peer_id, phase = command.source_id, Phase.IMPORTING
             move = command.slots, peer_id, self._me.node_id
-        admission.check_migration(self._members, self._voters, self._slot_map, self._replication, *move)
+        admission.check_migration(self._members, self._voters, self._slot_map, self._local_copy, *move)
         if self._manual.is_pending:
             raise CommandRefused("TRYAGAIN A manual failover is in progress")
         self._table.open(command.migration_id, command.slots, phase, self._members.peers[peer_id])
@@ -188,7 +188,7 @@ class AtomicMigrations:
 
     def receive_status(self, peer: Peer, message: MigrationStatus) -> None:
         """Notes the other shard's phase. The caller has merged the claim in the message."""
-        if not self._replication.acts_as_primary:
+        if not self._local_copy.acts_as_primary:
             return
         task = self._table.tasks.get(message.migration_id)
         if task is None or task.record.phase in ENDED:
@@ -243,7 +243,7 @@ class AtomicMigrations:
         if is_idle and self._is_idle:
             return
         self._is_idle = is_idle
-        if self._replication.acts_as_primary:
+        if self._local_copy.acts_as_primary:
             self._advance()
         if self._me.is_replica:
             self._was_replica = True
@@ -280,7 +280,7 @@ class AtomicMigrations:
             records,
             owned,
             self._me.is_replica,
-            self._replication.is_comparing_data,
+            self._local_copy.is_comparing_data,
         )
         if now != self._announced:
             self._announced = now

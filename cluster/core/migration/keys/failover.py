@@ -28,7 +28,7 @@ class SlotFailover:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
-    _replication: parts.Replication
+    _local_copy: parts.LocalCopy
     _slots: Slots
     _roles: Roles
 
@@ -120,7 +120,7 @@ class SlotFailover:
         if record is None or record.config_epoch <= me.config_epoch:
             return
         successor = members.get(record.primary_id)
-        had_our_writes = record.primary_id in self._replication.last_in_sync
+        had_our_writes = record.primary_id in self._local_copy.last_in_sync
         if successor and had_our_writes and (primary := members.current_primary(successor)).owned:
             self._roles.replicate_successor(primary, same_data=members.same_shard(primary, me))
 

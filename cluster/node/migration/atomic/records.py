@@ -51,7 +51,7 @@ class MigrationRecords:
             self._new_copies.clear()
             return
         if (
-            not core.replication.acts_as_primary
+            not core.local_copy.acts_as_primary
             or self._server.replication.primary is not None
             or self._server.loading
         ):

@@ -72,7 +72,7 @@ class OpenSlots:
     def _may_write(self) -> bool:
         server = self._server
         return (
-            self._core.replication.acts_as_primary
+            self._core.local_copy.acts_as_primary
             and server.replication.primary is None
             and not server.loading
         )

@@ -32,7 +32,7 @@ def test_blank_nodes_found_a_cluster_without_gossip() -> None:
     assert len(cluster.founded_ids()) == 1
     assert cluster.agree()
     assert sorted(each.me.owned.bit_count() for each in cores) == [0, 0, 0, 0, 5461, 5461, 5462]
-    assert [each.replication.data.state.is_complete for each in cores if each.me.is_replica] == [True] * 3
+    assert [each.local_copy.data.state.is_complete for each in cores if each.me.is_replica] == [True] * 3
     assert not any("rumor" in each.outbox.messages_sent for each in cores)
     cluster.until(lambda: not any(why_not_ready(host.node.server) for host in cluster.hosts), LIMIT_MS)
     cluster.set("key", "value")

@@ -289,7 +289,7 @@ def test_a_replica_with_too_old_data_starts_no_election() -> None:
 def test_a_replica_that_never_synced_or_is_in_a_full_sync_starts_no_election() -> None:
     for status in (ReplicationStatus(0, False, 0), ReplicationStatus(500, False, 999_999, syncing=True)):
         core = candidate()
-        core.replication.data.loaded(DataState.BEHIND if status.syncing else DataState.EMPTY)
+        core.local_copy.data.loaded(DataState.BEHIND if status.syncing else DataState.EMPTY)
         lose_primary(core)
         core.execute(core.now_ms, status)
         assert not sent(run(core, 3000), bus.VoteRequest)

@@ -240,7 +240,7 @@ def restarted(**settings: Any) -> Core:
 
 def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
     core = restarted()
-    assert core.replication.is_comparing_data
+    assert core.local_copy.is_comparing_data
     estimate = DataReport(Position("a" * 40, 10), Content.KEYS, DataState.BEHIND)
     core.execute(core.now_ms + 1, ReplicaReported(R2, estimate, is_estimate=True))
     core.execute(core.now_ms + 2000, ReplicaReported(R2, estimate, is_estimate=True))
@@ -248,10 +248,10 @@ def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_
     assert _goes_to(request, 2)
     deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
     core.tick(core.now_ms + 1000)
-    assert core.replication.is_comparing_data
+    assert core.local_copy.is_comparing_data
     deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
     core.tick(core.now_ms + 1000)
-    assert not core.replication.is_comparing_data
+    assert not core.local_copy.is_comparing_data
 
 
 def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:
@@ -259,7 +259,7 @@ def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:
     deliver(core, 4, rumor(4, bus.ClaimFact(node_id(4), 2, 9, "", slotset.from_slots(range(400)))))
     core.tick(core.now_ms + 1000)
     assert not core.me.is_replica
-    assert not core.replication.is_comparing_data
+    assert not core.local_copy.is_comparing_data
 
 
 def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> None:
@@ -269,7 +269,7 @@ def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> N
         add_member(core, 4, slots=range(200, 300), epoch=4)
         add_member(core, 5, slots=range(300, 400), epoch=5)
         core.me.is_replica, core.me.primary_id = True, node_id(1)
-        core.replication.leave_shard()
+        core.local_copy.leave_shard()
         core.execute(core.now_ms, link_status(core, 10, synced, 0))
         effects = deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
         (reply,) = sent(effects, bus.RestartedWithoutDataAck)
@@ -292,7 +292,7 @@ def test_a_replica_in_a_full_sync_defers_its_answer_to_a_restarted_primary() -> 
     core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert reply.message.has_data
-    core.replication.data.apply(DataEvent.DROP)
+    core.local_copy.data.apply(DataEvent.DROP)
     core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert not reply.message.has_data
@@ -305,7 +305,7 @@ def test_a_demoted_primary_has_usable_data_unless_it_had_just_restarted(
     core = primary()
     answer(core, 4, propose(core, R2))
     if had_restarted:
-        core.replication.begin_comparing(DataState.RESTORED)
+        core.local_copy.begin_comparing(DataState.RESTORED)
     deliver(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
     core.execute(core.now_ms, link_status(core, 10, False, core.now_ms))

@@ -62,7 +62,7 @@ def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None
     fail(core, 14)
     assert new_primaries(core, 4900) == []
     assert new_primaries(core, 1200) == [node_id(2)]
-    assert not core.replication.data.state.is_complete
+    assert not core.local_copy.data.state.is_complete
     assert new_primaries(core, 10_000) == []
 
 

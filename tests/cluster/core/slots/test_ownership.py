@@ -97,7 +97,7 @@ def test_a_demoted_primarys_successor_counts_as_a_primary_before_its_claim_arriv
     add_member(core, 2, of=1)
     add_member(core, 3, of=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.replication.data.apply(DataEvent.CATCH_UP)
+    core.local_copy.data.apply(DataEvent.CATCH_UP)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 1, node_id(2), 0)))
     assert core.is_ok
     assert core.queries.node_line(node_id(2)).split()[2:4] == ["master", "-"]
@@ -105,7 +105,7 @@ def test_a_demoted_primarys_successor_counts_as_a_primary_before_its_claim_arriv
     assert make_core(saved=saved_text(core.state)).queries.slot_ranges(node_id(2)) == [(0, 16383)]
     # The successor has the old primary's data, so this replica still counts as synced.
     assert core.me.primary_id == node_id(2)
-    assert core.replication.data.state.is_complete
+    assert core.local_copy.data.state.is_complete
     expire_expected_slots(core)
     assert core.queries.node_line(node_id(2)).split()[2:4] == ["slave", node_id(1)]
     assert core.queries.slots_assigned() == 0

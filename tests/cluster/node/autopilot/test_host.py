@@ -218,6 +218,6 @@ def test_a_restarted_primary_stops_waiting_for_a_replica_whose_disk_is_lost(host
     replica.start()
     cluster.hosts[1].call("CLUSTER", "MEET", replica.host, str(PORT))
     cluster.run(3000)
-    assert primary.node.core.replication.is_comparing_data == (not hostname)
+    assert primary.node.core.local_copy.is_comparing_data == (not hostname)
     cluster.until(lambda: cluster.layout() == [1] * 3 and cluster.is_stable(), 30_000)
     cluster.assert_keys_kept()

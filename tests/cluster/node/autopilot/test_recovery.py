@@ -77,7 +77,7 @@ def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
     replica.crash()
     primary.start()
     cluster.run(5000)
-    assert primary.node.core.replication.is_comparing_data
+    assert primary.node.core.local_copy.is_comparing_data
 
 
 @pytest.mark.parametrize("lost", [0, 3], ids=["primary", "replica"])

@@ -148,7 +148,7 @@ def test_a_damaged_aof_never_replaces_an_intact_copy(kind, acks, index, then):
     kept = parse_manifest(damaged.disk.contents["appendonlydir/appendonly.aof.manifest.kept-1"])
     assert all(f"appendonlydir/{each.name}" in damaged.disk.contents for each in kept.files)
     shard.restart(damaged)
-    assert damaged.core.replication.data.state.is_complete
+    assert damaged.core.local_copy.data.state.is_complete
 
 
 def test_a_replica_whose_damage_was_undone_syncs_again():

@@ -54,7 +54,7 @@ def test_a_load_outlasts_a_change_of_primary(kind):
     cluster.run(500)
     assert stored(loading) == 1
     assert (
-        not loading.node.core.replication.data.state.is_complete
+        not loading.node.core.local_copy.data.state.is_complete
     )  # It may lack writes that the successor has acknowledged.
     successor.start()
     cluster.primary.start()

@@ -325,7 +325,7 @@ def test_a_restarted_replica_remembers_whose_data_its_files_hold():
     primary = shard.primary.node.core.me
     cut_power(shard)
     shard.replica.start()
-    assert shard.replica.node.core.replication.data_source == (primary.node_id, primary.config_epoch)
+    assert shard.replica.node.core.local_copy.data_source == (primary.node_id, primary.config_epoch)
 
 
 @in_both_modes

@@ -69,7 +69,7 @@ class _Core:
             unstored=SimpleNamespace(entries={}, names=[], next_serial=lambda _key, unix_ms: unix_ms),
         )
         self.management = SimpleNamespace(is_managed=True)
-        self.replication = SimpleNamespace(is_comparing_data=False)
+        self.local_copy = SimpleNamespace(is_comparing_data=False)
 
     @property
     def others(self):

@@ -59,7 +59,7 @@ def test_replica_that_was_only_briefly_in_sync_takes_over() -> None:
     successor.node.replicate_from(None)
     core = successor.node.core
     assert core is not None
-    core.replication.data.apply(DataEvent.DOUBT)
+    core.local_copy.data.apply(DataEvent.DOUBT)
     successor.node.replicate_from(("10.0.0.1", 7000))
     cluster.until(lambda: successor.node.replication.link_up, 10_000)
     first.crash()

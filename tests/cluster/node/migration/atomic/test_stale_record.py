@@ -25,7 +25,7 @@ def test_a_target_with_only_an_outdated_record_does_not_wait_for_its_replica():
         lambda: not (target.node.core.slot_map.migrations or replica.node.core.slot_map.migrations), 60_000
     )
     restart(target)
-    cluster.until(lambda: target.node.core.replication.is_comparing_data, 60_000)
+    cluster.until(lambda: target.node.core.local_copy.is_comparing_data, 60_000)
     cluster.until(lambda: cluster.is_ok(target) and replica.node.replication.link_up, 60_000)
     cluster.until(lambda: not target.node.core.slot_map.migrations, 60_000)
     assert target.node.server.databases[0].slot_count(0) == 0

@@ -16,7 +16,7 @@ LAG_MAX_MS = 2500
 """Half of the time that a replica has to catch up in a hand-over."""
 
 
-class Replication:
+class LocalCopy:
     """Invariant: only data of this node's present shard counts as complete, restored or saved.
 
     As of the server's last ReplicationStatus, of which there have been `status_number`:
