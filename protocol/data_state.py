@@ -94,16 +94,22 @@ TRANSITIONS: Final[dict[DataEvent, dict[DataState, DataState]]] = {
 
 
 class DataStatus:
-    """Holds the state of this node's data. Replication and the cluster core share one instance."""
+    """Holds the state of this node's data. Replication and the cluster core share one instance.
 
-    __slots__ = ("state",)
+    The data `is_stale` unless it keeps up with the primary's writes. Only current data does, and that of a
+    replica which could not apply one command but follows the rest.
+    """
+
+    __slots__ = ("is_stale", "state")
 
     def __init__(self) -> None:
-        self.state = CURRENT
+        self.loaded(CURRENT)
 
     def loaded(self, state: DataState) -> None:
         """Starts from the state that the check of the node's files has found."""
-        self.state = state
+        self.state, self.is_stale = state, state is not CURRENT
 
     def apply(self, event: DataEvent) -> None:
         self.state = TRANSITIONS[event].get(self.state, self.state)
+        if event is not DataEvent.FAIL_TO_APPLY:
+            self.is_stale = event not in (DataEvent.SERVE, DataEvent.CATCH_UP) or self.state in DISCARDED

@@ -14,6 +14,7 @@ cdef class Applier:
     cdef bytes _missing_database
     cdef public Session session
 
+    cpdef int database(self) except -1
     @cython.locals(name=bytes)
     cpdef apply(self, list argv)
     @cython.locals(context=Context, database=Keyspace)

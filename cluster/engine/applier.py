@@ -35,7 +35,6 @@ class Applier:
         )
         self.session.context = Context(server, self.session)
 
-    @property
     def database(self) -> int:
         """The index of the database that the last SELECT in the replication stream or AOF has selected."""
         return self.session.database if self._missing_database is None else int(self._missing_database)
@@ -85,7 +84,7 @@ class Applier:
         if spec is not None and spec.name == "select":
             self._missing_database = None
         elif spec is not None and (spec.writes or spec.group == "scripting"):
-            reason = b"ERR Database %d does not exist here; raise the 'databases' directive" % self.database
+            reason = b"ERR Database %d does not exist here; raise the 'databases' directive" % self.database()
             self._report_error(argv, ErrorReply(reason))
             return True
         return False

@@ -344,7 +344,7 @@ def check_min_replicas(server: Server, request: Request) -> Reply:
         or not options.min_replicas_max_lag
         or server.replication.primary is not None
         or not request.any("write")
-        or server.replication.good_replicas(server.clock.monotonic_ms()) >= options.min_replicas_to_write
+        or server.primary_side.good_replicas(server.clock.monotonic_ms()) >= options.min_replicas_to_write
     ):
         return PASS
     return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")

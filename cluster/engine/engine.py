@@ -184,7 +184,7 @@ class Engine:
             return False
         # Only min-replicas-to-write is left. Its outcome depends on the time, so no flag can hold it.
         return (
-            self._replication.good_replicas(self._clock.monotonic_ms())
+            self._server.primary_side.good_replicas(self._clock.monotonic_ms())
             >= server.options.min_replicas_to_write
             > 0
         )
@@ -542,6 +542,7 @@ class Engine:
         The write is appended to our AOF here. Our own replicas get the primary's bytes verbatim instead.
         """
         self._applier.apply(argv)
+        self._replication.database = self._applier.database()
         if self._propagation.pending:
             self._propagation.flush(together=True, to_replicas=False)
         if self._server.waiters.ready:
@@ -550,7 +551,7 @@ class Engine:
     @property
     def applied_database(self) -> int:
         """The index of the database selected by the last SELECT in the primary's replication stream."""
-        return self._applier.database
+        return self._applier.database()
 
     def restart_stream(self) -> None:
         """Discards any MULTI from the primary whose EXEC has not arrived, and selects database 0. Called

@@ -169,7 +169,7 @@ class Eviction:
         server = self._server
         server.memory.recount()  # The estimate also counts writes that replace data.
         over = server.memory.limited_bytes() - server.options.maxmemory
-        if server.replication.replicas:
+        if server.primary_side.replicas:
             over -= PARTIAL_BLOCKS_BYTES
             if not between_requests and over <= IN_FLIGHT_BYTES:
                 return min(over, 0)

@@ -335,7 +335,7 @@ class Executor:
         self._propagation.flush(together)
         session.write_offset = self._replication.offset
         if self._slot_stats.is_enabled and session.write_offset != offset:
-            replicas = len(self._replication.replicas)
+            replicas = len(self._server.primary_side.replicas)
             self._slot_stats.add(session.slot, 0, 0, (session.write_offset - offset) * replicas)
 
 

@@ -71,7 +71,7 @@ def is_unused(server: Server) -> bool:
     core = server.core
     if core is None or core.me.owned or core.me.is_replica:
         return False
-    return not (core.importing or server.replication.replicas)
+    return not (core.importing or server.primary_side.replicas)
 
 
 class WaitingConnection(Connection):
@@ -295,7 +295,7 @@ class WriteAcks:
         core, replication = self._core, self._replication
         unaware = [
             each
-            for each in replication.replicas
+            for each in self._server.primary_side.replicas
             if each.node_id and each.is_online and not each.knows_epoch(self._epoch)
         ]
         if (
@@ -351,7 +351,7 @@ class WriteAcks:
         self.is_on = core is not None and options.cluster_write_acks > 0
         if self.is_on != was_on:
             self._start_over(now_ms)
-            if self.is_on and self._replication.replicas and not self._replication.offset_frozen:
+            if self.is_on and self._server.primary_side.replicas and not self._replication.offset_frozen:
                 self._replication.ask_for_acks()  # A read could time out before the periodic ack.
         if core is None:
             return
@@ -543,7 +543,7 @@ class WriteAcks:
         return predecessor if is_unchanged and not self._progress.has_acked(predecessor) else ""
 
     def _online(self) -> set[str]:
-        return {replica.node_id for replica in self._replication.replicas if replica.node_id}
+        return {replica.node_id for replica in self._server.primary_side.replicas if replica.node_id}
 
     def _should_stop_waiting(self, now_ms: int) -> bool:
         """Returns whether a new primary should stop waiting for its replicas to sync.

@@ -59,6 +59,8 @@ class ServerNode:
     """
 
     after_requests: Callable[[], None]
+    flush_stream_soon: Callable[[], None]
+    acknowledge_stream: Callable[[], None]
     health: HealthCheck
     _loaded_changes = (0, 0)
     _cron_ticks = _errors_seen = 0
@@ -84,7 +86,7 @@ class ServerNode:
         self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms, world.now_ms)
         self.background = Background(world, self.clock, lambda: self.after_requests())
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process, self)
-        self.replication = Replication(options, world.random)
+        self.replication = Replication(options, world.random, self)
         folder = AofFolder(world.files, self.log, options)
         own_options = options.snapshot()
         stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
@@ -106,6 +108,7 @@ class ServerNode:
         self.clients = Clients(self)
         self.failover = CoordinatedFailover(self)
         self.replicas = ReplicaLinks(self)
+        self.flush_stream_soon, self.acknowledge_stream = self.replicas.flush_soon, self.replicas.acknowledge
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self, lambda: self.health.option_changed())
         self.shutdown_manager = Shutdown(self)
@@ -274,10 +277,14 @@ class ServerNode:
         A replica may be promoted only if it is known to have been in sync. The notification cannot wait for a
         timer, because the primary may die right after the first full sync.
         """
-        self.service.primary_link_changed(is_up=self.replication.has_reached_primary)
+        self.service.primary_link_changed(is_up=self.server.replica_side.has_reached_primary)
         if self.cluster is not None:
             self.cluster.driver.tick()
-            if self.replication.link_up and self.options.appendonly and self.persistence.aof.holds_up_acks:
+            if (
+                self.server.replica_side.link_up
+                and self.options.appendonly
+                and self.persistence.aof.holds_up_acks
+            ):
                 # After a restart, data from any other source than the primary that lists us is not electable.
                 self.update_data_proof()
                 self.cluster.driver.wait_for_data_layout()
@@ -374,8 +381,8 @@ class ServerNode:
             self.replicas.stop()
         else:
             if self.core is not None:
-                self.replication.node_id = self.core.me.node_id
-                self.replication.primary_id = self.core.me.primary_id or ""
+                self.server.replica_side.node_id = self.core.me.node_id
+                self.server.replica_side.primary_id = self.core.me.primary_id or ""
             self.replicas.replicate_from(*primary)
             self.transfers.demotions += 1
         self.config_changes.adjust_oom_score()

@@ -17,19 +17,8 @@ cdef class Replica:
     cdef public bint old_protocol
     cdef public str node_id, primary_id
     cdef public object data, offer, told_epoch
-    cdef public long long told_offset, diverged_at
-    cdef public object next_offset, unsent_bytes
+    cdef public long long told_offset, diverged_at, next_offset
+    cdef public object unsent_bytes
     cdef public bint is_leaving
 
     cpdef bint knows_epoch(self, object epoch) except -1
-
-
-@cython.final
-cdef class Replicas:
-    cdef readonly list attached
-    cdef public list waiters
-
-    @cython.locals(each=Replica, offset=cython.longlong)
-    cpdef long long needed_offset(self, long long end) except *
-    cpdef acknowledge(self, Replica replica, long long offset, long long now_ms, long long synced_offset=*)
-    cpdef wake_waiters(self)

@@ -1,10 +1,8 @@
-"""The primary's view of replication: its connected replicas, their offsets, and clients waiting for
-acknowledgements.
-"""
+"""A primary's record of one connected replica."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.protocol.history import Offer
@@ -41,8 +39,8 @@ class Replica:
     - `told_epoch` is the config epoch that we have told it in the stream, before the offset `told_offset`.
     - `diverged_at` is the offset after which it, as a former primary, has writes that we never received, or
       -1.
-    - `next_offset` is the next stream offset to send to it, or None until its snapshot has started. It
-      stays None for a client that wants only the snapshot, and while the replica is served from the AOF.
+    - `next_offset` is the next stream offset to send to it, or 0 until its snapshot has started. It
+      stays 0 for a client that wants only the snapshot, and while the replica is served from the AOF.
     - `unsent_bytes()` returns the size of its connections' output buffers.
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     - `is_leaving` is true once it has announced its shutdown.
@@ -73,7 +71,7 @@ class Replica:
     told_epoch: int = 0
     told_offset: int = 0
     diverged_at: int = -1
-    next_offset: int | None = None
+    next_offset: int = 0
     unsent_bytes: Callable[[], int] = _nothing_unsent
     is_leaving: bool = False
 
@@ -119,69 +117,3 @@ class Replica:
     def lag_s(self, now_ms: int) -> int:
         """Returns the whole seconds since the replica's last acknowledgement."""
         return max(0, now_ms - self.ack_ms) // 1000
-
-
-@dataclass(eq=False, slots=True)
-class AckWaiter:
-    """A client that waits for replica acknowledgements or for a local fsync (WAIT, WAITAOF).
-
-    `done()` is called once, when `is_met()` becomes true. The waiter is dropped if `alive()` becomes false.
-    """
-
-    is_met: Callable[[], bool]
-    done: Callable[[], None]
-    alive: Callable[[], bool]
-
-
-class Replicas:
-    """The connected replicas in connection order, and the clients that wait for their acknowledgements."""
-
-    def __init__(self, attached: Iterable[Replica] = ()) -> None:
-        self.attached = list(attached)
-        self.waiters: list[AckWaiter] = []
-
-    def needed_offset(self, end: int) -> int:
-        """Returns the offset of the oldest stream byte that some replica has yet to be sent. The backlog must
-        keep everything from that offset on. Returns `end` if no replica is being sent the stream.
-        """
-        for each in self.attached:
-            if each.next_offset is not None:
-                offset = each.next_offset
-                end = min(end, offset)
-        return end
-
-    def acknowledged_by(self, offset: int) -> int:
-        """Returns the number of online replicas that have acknowledged `offset`."""
-        return sum(each.state == ONLINE and each.ack_offset >= offset for each in self.attached)
-
-    def synced_by(self, offset: int) -> int:
-        """Returns the number of online replicas that have fsynced the stream up to `offset`."""
-        return sum(each.state == ONLINE and each.synced_offset >= offset for each in self.attached)
-
-    def good(self, now_ms: int, lag_s_max: int) -> int:
-        """Counts the online replicas whose lag is at most `lag_s_max`, for `min-replicas-max-lag`."""
-        count = 0
-        for each in self.attached:  # Every write asks, and a generator would be slower.
-            count += each.state == ONLINE and each.lag_s(now_ms) <= lag_s_max
-        return count
-
-    def acknowledge(self, replica: Replica, offset: int, now_ms: int, synced_offset: int = -1) -> None:
-        """Records an ack, never lowering an offset, and unblocks satisfied WAIT and WAITAOF clients."""
-        replica.ack_ms = now_ms
-        if offset > replica.ack_offset or synced_offset > replica.synced_offset:
-            replica.ack_offset = max(replica.ack_offset, offset)
-            replica.synced_offset = max(replica.synced_offset, synced_offset)
-            self.wake_waiters()
-
-    def wake_waiters(self) -> None:
-        """Unblocks the WAIT and WAITAOF clients that have enough acks, and forgets disconnected ones."""
-        if self.waiters:
-            self.waiters = [each for each in self.waiters if each.alive()]
-            self._end([each for each in self.waiters if each.is_met()])
-
-    def _end(self, ended: list[AckWaiter]) -> None:
-        if not ended:
-            return
-        self.waiters = [each for each in self.waiters if each not in ended]
-        for waiter in ended:
-            waiter.done()

@@ -1,6 +1,8 @@
 cimport cython
 
-from starling.cluster.replication.replication cimport LinkStatus, Replication
+from starling.cluster.replication.primary_side cimport PrimarySide
+from starling.cluster.replication.replica_side cimport LinkStatus
+from starling.cluster.replication.replication cimport Replication
 from starling.protocol.psync cimport CommandStream
 from starling.protocol.resp.large_bulks cimport join_small
 from starling.protocol.resp.primitives cimport decimal, encode_command
@@ -34,6 +36,7 @@ cdef class Apply:
 @cython.final
 cdef class PrimaryLink:
     cdef Replication _replication
+    cdef PrimarySide _primary_side
     cdef CommandStream _stream
     cdef list _batch, _raw, _effects
     cdef Py_ssize_t _batch_bytes, _raw_bytes

@@ -8,11 +8,11 @@ transaction's EXEC, the partial data is discarded and not counted, so the primar
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
-from starling.cluster.replication import replication as states
+from starling.cluster.replication import replica_side as states
+from starling.cluster.replication.primary_side import FAILING_OVER, PrimarySide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol import slot_records
@@ -120,7 +120,7 @@ class AckDue:
 class Apply:
     """The caller must execute these commands in order. `offset` is the replication offset after them.
 
-    If there is a `marker`, it must call Replication.on_marker() after the first `marker_index` commands.
+    If there is a `marker`, it must pass that to the data check after the first `marker_index` commands.
     """
 
     commands: list[list[bytes]]
@@ -170,24 +170,35 @@ def _lower_if_special(name: bytes) -> bytes:
     return name.lower() if len(name) > 3 and name[0] in b"DEMPRSdemprs" else name
 
 
+class Caller(Protocol):
+    def member_login(self) -> list[bytes]:
+        """Returns the AUTH request for a member of our cluster, if there is one."""
+
+    def describe_data(self) -> bytes:
+        """Returns a DataReport, from which a restarted primary finds out whose data is newer."""
+
+    def stream_rewound(self) -> None:
+        """Records in the AOF that a partial resync has moved the offset, before the stream continues."""
+
+
 class PrimaryLink:
     """A replica's state machine for one connection to its primary: handshake, full or partial sync, then the
     command stream. It does no I/O; take_effects() returns what the caller must do.
 
-    Each connection attempt uses a new instance. Times are monotonic. `member_login()` returns the
-    AUTH request for a member of our cluster, if there is one.
+    Each connection attempt uses a new instance. Times are monotonic.
     """
 
     def __init__(
         self,
         replication: Replication,
+        primary_side: PrimarySide,
+        replica_side: states.ReplicaSide,
         options: ServerOptions,
+        caller: Caller,
         now_ms: int,
-        member_login: Callable[[], list[bytes]] = list,
     ) -> None:
-        self._member_login = member_login
-        self._replication = replication
-        self._options = options
+        self._replication, self._primary_side, self._replica_side = replication, primary_side, replica_side
+        self._options, self._caller = options, caller
         self._effects: list[Effect] = []
         self._phase = ""
         self._awaits_sync = False
@@ -208,7 +219,7 @@ class PrimaryLink:
         self._knows_node_ids = True
         self._main_client_id = b""
         """The primary's ID for our first connection, if it has asked for an RDB channel."""
-        self._link = replication.link
+        self._link = self._replica_side.link
         self._link.state = states.CONNECTING
         self._link.last_io_ms = now_ms
 
@@ -263,6 +274,7 @@ class PrimaryLink:
         """Adopts the primary's ID and offset once its snapshot is loaded, and starts on its stream."""
         assert self._full_resync is not None
         self._replication.adopt(self._full_resync.id, self._full_resync.offset)
+        self._link.primary_offset = -1
         self._effects.append(DropReplicas())
         self._log("notice", "MASTER <-> REPLICA sync: Finished with success")
         self._go_online()
@@ -294,7 +306,7 @@ class PrimaryLink:
             self._link.failed_syncs += 1
             if self._link.failed_syncs > 1:
                 self._link.error = f"The last {self._link.failed_syncs} full syncs failed: {self._link.error}"
-        if self._replication.has_reached_primary or not self._link.down_since_ms:
+        if self._replica_side.has_reached_primary or not self._link.down_since_ms:
             self._link.down_since_ms = now_ms
         self._link.state = states.CONNECT
         self._replication.data.apply(DataEvent.FALL_BEHIND)
@@ -369,7 +381,7 @@ class PrimaryLink:
         self._log("notice", "Master replied to PING, replication can continue...")
         self._phase = _REPLIES
         # The source of an import has no node ID, and must not learn the members' secrets.
-        if self._replication.primary_id and (login := self._member_login()):
+        if self._replica_side.primary_id and (login := self._caller.member_login()):
             self._request(_MEMBER_LOGIN, *login)
         else:
             self._introduce(is_logged_in=False)
@@ -389,15 +401,15 @@ class PrimaryLink:
                 b"ip-address",
                 options.replica_announce_ip.encode(errors="surrogateescape"),
             )
-        if self._replication.node_id:
+        if self._replica_side.node_id:
             self._request(
                 "REPLCONF cluster-node-id",
                 b"REPLCONF",
                 b"cluster-node-id",
-                self._replication.node_id.encode(),
+                self._replica_side.node_id.encode(),
             )
-        if self._replication.primary_id:
-            primary_id, data = self._replication.primary_id.encode(), self._replication.describe_data()
+        if self._replica_side.primary_id:
+            primary_id, data = self._replica_side.primary_id.encode(), self._caller.describe_data()
             self._request(
                 _SEND_PRIMARY_ID, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data
             )
@@ -408,7 +420,7 @@ class PrimaryLink:
         capabilities = [b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY]
         if options.repl_rdb_channel and not self._link.avoids_rdb_channel:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
-        if self._replication.node_id:
+        if self._replica_side.node_id:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
         if self._replication.backlog is not None:
             capabilities.append(self._replication.offer().encode())
@@ -434,7 +446,7 @@ class PrimaryLink:
         elif request == _SEND_PRIMARY_ID and line.startswith(b"-"):
             # The server cannot check its ID for us (an older release, or not Starling), so check it here.
             self._request(_MYID, b"CLUSTER", b"MYID")
-        elif _NO_PASSWORD in line and self._replication.primary_id and self._options.requirepass:
+        elif _NO_PASSWORD in line and self._replica_side.primary_id and self._options.requirepass:
             # A password is being added node by node, and the primary needs a replica to hand over to.
             self._log("warning", "MASTER has no password yet. Continuing without masterauth.")
         elif line.startswith(b"-") and not line.endswith(b"option: version"):
@@ -462,7 +474,7 @@ class PrimaryLink:
                 self._log(
                     "notice", f"Trying a partial resynchronization (request {replication_id}:{offset})."
                 )
-            failover = (b"FAILOVER",) if self._replication.failover_state == states.FAILING_OVER else ()
+            failover = (b"FAILOVER",) if self._primary_side.failover_state == FAILING_OVER else ()
             self._write(b"PSYNC", replication_id.encode(), b"%d" % offset, *failover)
 
     def _on_node_id(self, request: str, line: bytes) -> None:
@@ -471,7 +483,7 @@ class PrimaryLink:
         A different node may now have the primary's address. Syncing from that node would replace this shard's
         data.
         """
-        expected, text = self._replication.primary_id, line.decode("latin-1")
+        expected, text = self._replica_side.primary_id, line.decode("latin-1")
         if request == _MYID and text.startswith("$"):
             self._pending_requests.append(_MYID_VALUE)
         elif text.startswith("-NOPERM") and self._knows_node_ids:
@@ -482,7 +494,7 @@ class PrimaryLink:
     def _on_answer(self, line: bytes) -> None:
         self._link.is_comparing = line[1:] == COMPARING_DATA
         self._awaits_sync = not line.startswith(b"-")
-        is_failover = self._replication.failover_state == states.FAILING_OVER
+        is_failover = self._primary_side.failover_state == FAILING_OVER
         if is_failover:
             self._effects.append(
                 FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC", RDB_CHANNEL_SYNC)))
@@ -514,29 +526,32 @@ class PrimaryLink:
         self._link.sync_total_bytes, self._link.sync_read_bytes = -1, 0
 
     def _on_continue(self, answer: Continue) -> None:
-        replication, old_id = self._replication, self._replication.id
+        replication, old_id, old_offset = self._replication, self._replication.id, self._replication.offset
         if answer.history is None:
             # Redis and earlier releases do not compare tokens.
             if replication.offer().is_from_aof and replication.token != FIRST_TOKEN:
                 self._link.wants_full_sync = True
                 raise PsyncError("My AOF may have changes that were not replicated, so I need a full sync.")
-            replication.partial_sync_accepted(answer.primary_offset)
-            has_changed = replication.switch_id(answer.id)
+            replication.partial_sync_accepted()
+            replication.switch_id(answer.id)
         elif replication.data_offset <= answer.history.offset <= answer.primary_offset:
-            has_changed = replication.join_history(answer.history, answer.ancestors)
-            replication.partial_sync_accepted(answer.primary_offset)
+            replication.join_history(answer.history, answer.ancestors)
+            if replication.offset != old_offset:
+                self._caller.stream_rewound()
+            replication.partial_sync_accepted()
         else:
             raise PsyncError(
                 f"Master continues at offset {answer.history.offset}, which does not fit my data."
             )
+        self._replica_side.catch_up_to(answer.primary_offset)
         self._log("notice", "Successful partial resynchronization with master.")
         if replication.id != old_id:
             self._log("warning", f"Master replication ID changed to {answer.id}")
-        if has_changed:
+        if (replication.id, replication.offset) != (old_id, old_offset):
             self._effects.append(DropReplicas())
         self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
         self._go_online()
-        if replication.node_id and self._options.cluster_write_acks:
+        if self._replica_side.node_id and self._options.cluster_write_acks:
             self._effects.append(_ACK_DUE)  # A new primary serves nothing until it has our ack.
 
     # Full sync
@@ -600,12 +615,12 @@ class PrimaryLink:
                     if not slot_records.has_only_claim(argv[2]):
                         self._batch_bytes = self._raw_bytes
                 elif argv[-1].startswith(SHARDING_COUNTS):
-                    self._replication.sharding_counts = argv[-1]
-                elif self._replication.awaited_marker and argv[-1].startswith(
-                    self._replication.awaited_marker
+                    self._replica_side.sharding_counts = argv[-1]
+                elif self._replica_side.awaited_marker and argv[-1].startswith(
+                    self._replica_side.awaited_marker
                 ):
                     self._marker = argv[-1], len(self._batch)
-            elif name in (b"publish", b"spublish") and self._replication.node_id:
+            elif name in (b"publish", b"spublish") and self._replica_side.node_id:
                 # A cluster member gets the message over the bus.
                 self._replication.published_offset = self._replication.offset + self._raw_bytes
             elif name not in (b"ping", b""):
@@ -641,7 +656,7 @@ class PrimaryLink:
             self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
             self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
         for piece in join_small(self._raw) if len(self._raw) > 2 else self._raw:
-            self._replication.feed_verbatim(piece)
+            replication.feed_verbatim(piece, has_replicas=bool(self._primary_side.replicas))
         drop_all(self._raw)
         self._raw_bytes = 0
 
@@ -651,7 +666,7 @@ class PrimaryLink:
             return
         synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
-        is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof())
+        is_reported = synced >= 0 or (self._replica_side.node_id and self._replication.awaits_aof())
         offset = decimal(self._replication.offset)
         if is_reported:
             argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]

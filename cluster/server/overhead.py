@@ -30,7 +30,7 @@ class Overhead:
         for library in server.scripting.libraries.by_name.values():
             self.functions += len(library.code)
         self.backlog = min(server.replication.stream_bytes(), server.options.repl_backlog_size)
-        self.replicas = server.replication.surplus_bytes()
+        self.replicas = server.primary_side.surplus_bytes()
         self.clients = _client_bytes(server)
         self.append_only = server.aof_buffer.memory_bytes()
         self.cluster_links = SESSION_BYTES * server.host.bus_link_count() + server.bus_bytes()
@@ -43,7 +43,7 @@ class Overhead:
 
 def _client_bytes(server: Server) -> int:
     if len(server.sessions) > MEASURED_CLIENTS_MAX:
-        clients = len(server.sessions) - len(server.replication.replicas)
+        clients = len(server.sessions) - len(server.primary_side.replicas)
         return clients * SESSION_BYTES + server.statistics.client_excess_bytes
     total = 0
     for session in server.sessions.values():

@@ -12,6 +12,8 @@ from collections import deque
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Deliver
+from starling.cluster.replication.primary_side import PrimarySide
+from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.session.pubsub import PubSub
 from starling.cluster.spec.options import ServerOptions
@@ -24,10 +26,16 @@ class Publications:
     """Connects a cluster node's Pub/Sub to the other nodes. Times are monotonic milliseconds."""
 
     def __init__(
-        self, core: Core | None, replication: Replication, pubsub: PubSub, options: ServerOptions
+        self,
+        core: Core | None,
+        replication: Replication,
+        primary_side: PrimarySide,
+        replica_side: ReplicaSide,
+        pubsub: PubSub,
+        options: ServerOptions,
     ) -> None:
         self._core = core
-        self._replication = replication
+        self._replication, self._primary_side, self._replica_side = replication, primary_side, replica_side
         self._pubsub = pubsub
         self._options = options
         self.nested: list[tuple[bytes, bytes, bool]] = []
@@ -48,7 +56,7 @@ class Publications:
             self._stream(channel, message, sharded)
         else:
             core.published_after = (
-                (replication.id, replication.written_offset) if replication.link_up else ("", 0)
+                (replication.id, replication.written_offset) if self._replica_side.link_up else ("", 0)
             )
         core.unsent_publications.append((channel, message, sharded))
 
@@ -72,7 +80,7 @@ class Publications:
         for peer in core.members.others:
             if peer.lacks(Capability.STREAMED_PUBLISH):
                 return
-        for replica in replication.replicas:
+        for replica in self._primary_side.replicas:
             if replica.repeats_publish:
                 return
         replication.feed_control([b"SPUBLISH" if sharded else b"PUBLISH", channel, message])
@@ -120,7 +128,7 @@ class Publications:
         """Delivers the held messages that are due, in order, and those that exceed the memory limit."""
         while self.held:
             delivery, arrived_ms = self.held[0]
-            is_full = self.held_bytes > self._replication.sync_buffer_limit_bytes
+            is_full = self.held_bytes > self._replica_side.sync_buffer_limit_bytes
             if not is_full and not self._is_due(delivery, now_ms - arrived_ms):
                 return
             self.held.popleft()
@@ -133,7 +141,7 @@ class Publications:
             return True
         if history == replication.id:
             return replication.offset >= offset
-        if not replication.has_reached_primary:
+        if not self._replica_side.has_reached_primary:
             return False
         # We have all that remains of an earlier history. An unknown one is that of a new primary, to which we
         # are about to connect, unless it was abandoned.

@@ -30,7 +30,7 @@ cdef class Server:
     cdef public PubSub pubsub
     cdef public SlotStats slot_stats
     cdef public object options, core, statistics, scripting, lazy_free, host, runner, slot_state, random
-    cdef public object users, maintenance
+    cdef public object users, maintenance, primary_side, replica_side
     cdef public dict sessions
     cdef public list databases
     cdef public bint exports_slots, is_oom, is_sharded, refuses_writes

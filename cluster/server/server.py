@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.core import Core
 from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
+from starling.cluster.replication.primary_side import PrimarySide
+from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.buffers import Buffers, allowance_bytes, with_slack
@@ -193,11 +195,13 @@ class Server:
         "options",
         "perform_evictions",
         "plain_bytes",
+        "primary_side",
         "publications",
         "pubsub",
         "random",
         "read_fast_path_allowed",
         "refuses_writes",
+        "replica_side",
         "replication",
         "runner",
         "save_failed",
@@ -239,6 +243,8 @@ class Server:
         for each in databases:
             each.lazy_free = self.lazy_free
         self.replication = replication
+        self.primary_side = PrimarySide(replication, options)
+        self.replica_side = ReplicaSide(replication, options)
         self.core = core
         self.is_sharded = core is not None and not options.cluster_unsharded
         self.host = host
@@ -258,7 +264,9 @@ class Server:
         self.exports_slots = False
         self.in_transfer: set[bytes] = set()
         self._build_client_state()
-        self.publications = Publications(core, replication, self.pubsub, options)
+        self.publications = Publications(
+            core, replication, self.primary_side, self.replica_side, self.pubsub, options
+        )
         self.statistics = Statistics()
         self.ttl_samples = TtlSamples()
         self.active_expiry = True
@@ -382,7 +390,7 @@ class Server:
         Otherwise a change of `masteruser` would close them or deny their acks. A replica only claims its node
         ID, so a claim that two links make counts for neither.
         """
-        member, core, replicas = self.users.member, self.core, self.replication.replicas
+        member, core, replicas = self.users.member, self.core, self.primary_side.replicas
         if core is None or not member.request:
             return
         claims = [replica.node_id for replica in replicas]
@@ -539,12 +547,12 @@ class Server:
 
         Nothing limits the clients' total by default, so beyond an allowance it counts, as in Redis.
         """
-        replication, buffers = self.replication, self.buffers
+        buffers = self.buffers
         requests, output = buffers.client_bytes()
         queued = self.bus_bytes() + buffers.write_ack_bytes() + buffers.tunnel_bytes()
         queued += min(output + self.tracking.size_bytes(), allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + requests
-        stream = replication.surplus_bytes() + replication.sync_buffer_bytes
+        stream = self.primary_side.surplus_bytes() + self.replica_side.sync_buffer_bytes
         return stream + stream // BLOCK_OVERHEAD_SHARE + queued + self.aof_buffer.memory_bytes()
 
     def bus_bytes(self) -> int:
@@ -557,9 +565,9 @@ class Server:
         """Returns the bytes buffered for clients, peers and the AOF, and those of the cached scripts."""
         total = (
             self.replication.stream_bytes()
-            + self.replication.sync_buffer_bytes
+            + self.replica_side.sync_buffer_bytes
             + self.aof_buffer.memory_bytes()
-            + sum([each() for each in self.replication.migration_buffers])
+            + sum([each() for each in self.primary_side.migration_buffers])
             + self.bus_bytes()
             + self.buffers.write_ack_bytes()
         )

@@ -183,7 +183,8 @@ class Run:
             return False
         ours, theirs = host.node.replication, source.node.replication
         # A replica may not have noticed its primary's restart. IDs do not tell, given DEBUG CHANGE-REPL-ID.
-        return ours.offset == theirs.offset and any(each.host == host.host for each in theirs.replicas)
+        replicas = source.node.server.primary_side.replicas
+        return ours.offset == theirs.offset and any(each.host == host.host for each in replicas)
 
     # Requests
 
@@ -378,7 +379,7 @@ def _is_comparable(host: SimHost) -> bool:
     """Returns whether the node's data is that of its replication offset."""
     server, replication = host.node.server, host.node.replication
     is_busy = server.loading or server.scripting.is_suspended
-    return not is_busy and (replication.primary is None or replication.link_up)
+    return not is_busy and (replication.primary is None or server.replica_side.link_up)
 
 
 def _imported(target: SimHost, original: dict, now_ms: int) -> dict:

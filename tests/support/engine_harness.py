@@ -24,7 +24,7 @@ from tests.support.late_replies import LateReplies
 from tests.support.local import NOW_MS, QuietHost
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
-from tests.support.stream import take_stream
+from tests.support.stream import NoLinks, take_stream
 
 DATABASES = 4
 """The number of databases in a test server. It is small because each allocates a dict for every slot."""
@@ -214,7 +214,7 @@ class EngineHarness:
         self.options = options or ServerOptions()
         self.stopwatch = Stopwatch()
         self.clock = Clock(NOW_MS, self.stopwatch)
-        self.replication = ShadowedReplication(self.options, random.Random(1))
+        self.replication = ShadowedReplication(self.options, random.Random(1), NoLinks())
         self.host = RecordingHost(self.clock)
         is_sharded = core and not self.options.cluster_unsharded
         self.server = Server(

@@ -24,6 +24,7 @@ from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
+from tests.support.stream import NoLinks
 
 NOW_MS = 1_700_000_000_000
 PORT = 7000
@@ -34,7 +35,7 @@ class TappedReplication(ShadowedReplication):
     """A replication backend for tests that records in `fed` each command that would be sent to replicas."""
 
     def __init__(self, options: ServerOptions, rng: random.Random) -> None:
-        super().__init__(options, rng)
+        super().__init__(options, rng, NoLinks())
         self.backlog = Backlog(0, 1)
         self.fed: list[list[bytes]] = []
         self._reader = RequestReader()

@@ -21,6 +21,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.aof import Annotation, AofReader
 from starling.protocol.resp.primitives import encode_command
 from tests.propagation.contents import contents, difference
+from tests.support.stream import NoLinks
 
 NODES_MAX = 8
 """A fuzzer creates thousands of nodes in one test, so all but the latest are compared and released early."""
@@ -128,7 +129,7 @@ class Shadow:
         warnings: list[str] = []
         host.log = lambda _level, text: warnings.append(text)
         databases = [Keyspace(clock, each.index) for each in original.databases]
-        server = Server(options, clock, rng, databases, Replication(options, rng), None, host)
+        server = Server(options, clock, rng, databases, Replication(options, rng, NoLinks()), None, host)
         engine = Engine(server)
         server.replication.primary = None if is_aof else ("primary", 0)
         server.loading = is_aof

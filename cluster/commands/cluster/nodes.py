@@ -121,7 +121,7 @@ def cluster_count_failure_reports(ctx: Context, node_id: bytes) -> Reply:
 def cluster_info(ctx: Context) -> Reply:
     """Returns the cluster's state and statistics as this node sees them."""
     fields = info_fields(core_of(ctx), ctx.server.host)
-    if ctx.server.loading and not ctx.server.replication.syncing:
+    if ctx.server.loading and not ctx.server.replica_side.syncing:
         fields["cluster_state"] = "fail"  # The node is starting, and has only its nodes.conf to go by.
     # redis-py fails on a line with a second colon, so an address is written as host.port.
     texts = ((name, str(value).replace(": ", ", ").replace(":", ".")) for name, value in fields.items())
@@ -285,8 +285,8 @@ def _endpoint(core: Core, peer: Peer, origin: ClientOrigin) -> Reply:
 )
 def cluster_shards(ctx: Context) -> Reply:
     """Lists the shards with their slots and the role and health of each node."""
-    replication = ctx.server.replication
-    return _cached(ctx, _shard_list, (core_of(ctx).inputs.value, replication.offset, replication.syncing))
+    offset, is_syncing = ctx.server.replication.offset, ctx.server.replica_side.syncing
+    return _cached(ctx, _shard_list, (core_of(ctx).inputs.value, offset, is_syncing))
 
 
 def _shard_list(ctx: Context) -> list[Reply]:
@@ -308,7 +308,7 @@ def _shard_node(ctx: Context, core: Core, peer: Peer) -> Reply:
     health = b"online"
     if peer.failed:
         health = b"fail"
-    elif peer.is_replica and (peer.is_loading or (is_me and replication.syncing)):
+    elif peer.is_replica and (peer.is_loading or (is_me and ctx.server.replica_side.syncing)):
         health = b"loading"
     node: dict[bytes, Reply] = {
         b"id": peer.node_id.encode(),

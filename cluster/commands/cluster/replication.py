@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer, integer_between, positive
 from starling.cluster.commands.blocking import timeout_ms
-from starling.cluster.replication.primary import ONLINE, AckWaiter
-from starling.cluster.replication.replication import NO_FAILOVER
+from starling.cluster.replication.primary import ONLINE
+from starling.cluster.replication.primary_side import NO_FAILOVER, AckWaiter
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
@@ -37,7 +37,7 @@ def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
     _refuse_on_standalone_port(ctx, "REPLICAOF")
     if server.core is not None:
         raise CommandError("ERR REPLICAOF not allowed in cluster mode.")
-    if server.replication.failover_state != NO_FAILOVER:
+    if server.primary_side.failover_state != NO_FAILOVER:
         raise CommandError("ERR REPLICAOF not allowed while failing over.")
     if (host.lower(), port_text.lower()) == (b"no", b"one"):
         if server.replication.primary is not None:
@@ -95,21 +95,21 @@ def failover(ctx: Context, *args: bytes) -> Reply:
     if server.core is not None:
         raise CommandError("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.")
     if [arg.lower() for arg in args] == [b"abort"]:
-        if replication.failover_state == NO_FAILOVER:
+        if ctx.server.primary_side.failover_state == NO_FAILOVER:
             raise CommandError("ERR No failover in progress.")
         server.host.abort_failover()
         return OK
     target, time_ms, forces = _parse_failover_options(args)
-    if replication.failover_state != NO_FAILOVER:
+    if ctx.server.primary_side.failover_state != NO_FAILOVER:
         raise CommandError("ERR FAILOVER already in progress.")
     if replication.primary is not None:
         raise CommandError("ERR FAILOVER is not valid when server is a replica.")
-    if not replication.replicas:
+    if not ctx.server.primary_side.replicas:
         raise CommandError("ERR FAILOVER requires connected replicas.")
     if forces and (not time_ms or target is None):
         raise CommandError("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
     if target is not None:
-        replica = next((each for each in replication.replicas if each.name == target), None)
+        replica = next((each for each in ctx.server.primary_side.replicas if each.name == target), None)
         if replica is None:
             raise CommandError("ERR FAILOVER target HOST and PORT is not a replica.")
         if not replica.is_online:
@@ -146,10 +146,10 @@ def role(ctx: Context) -> Reply:
     if replication.primary is not None:
         host, port = replication.primary
         offset = -1 if replication.is_stale else replication.offset
-        return [b"slave", _text(host), port, replication.link_state.encode(), offset]
+        return [b"slave", _text(host), port, ctx.server.replica_side.link_state.encode(), offset]
     online: list[Reply] = [
         [_text(each.announced_host or each.host), b"%d" % ctx.replica_port(each), b"%d" % each.ack_offset]
-        for each in replication.replicas
+        for each in ctx.server.primary_side.replicas
         if each.state == ONLINE
     ]
     return [b"master", replication.offset, online]
@@ -182,13 +182,13 @@ def wait(ctx: Context, count_text: bytes, timeout_text: bytes) -> Reply:
     count = integer(count_text)
     deadline_ms = timeout_ms(ctx, timeout_text)
     offset = session.write_offset
-    acknowledged = replication.acknowledged_by(offset)
+    acknowledged = ctx.server.primary_side.acknowledged_by(offset)
     if acknowledged >= count or server.runner.is_nested():
         return acknowledged
     return _wait_for_acks(
         ctx,
-        lambda: replication.acknowledged_by(offset) >= count,
-        lambda: replication.acknowledged_by(offset),
+        lambda: ctx.server.primary_side.acknowledged_by(offset) >= count,
+        lambda: ctx.server.primary_side.acknowledged_by(offset),
         deadline_ms,
     )
 
@@ -200,7 +200,7 @@ def _wait_for_acks(
     server, session = ctx.server, ctx.session
     waiter = Waiter(session, ctx.db.index, (), reply, deadline_ms=deadline_ms, reason=WaitReason.REPLICAS)
     server.waiters.add(waiter)
-    server.replication.attachments.waiters.append(
+    server.primary_side.waiters.append(
         AckWaiter(is_met, lambda: server.runner.end_wait(waiter), lambda: session.waiting is waiter)
     )
     server.replication.ask_for_acks()
@@ -238,7 +238,7 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
 
     def synced() -> tuple[int, int]:
         is_on_disk = replication.synced_offset >= 0 and aof_buffer.synced_bytes >= written_bytes
-        return int(is_on_disk), replication.synced_by(offset)
+        return int(is_on_disk), ctx.server.primary_side.synced_by(offset)
 
     def is_met() -> bool:
         local_count, replica_count = synced()

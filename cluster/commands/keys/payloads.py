@@ -117,7 +117,7 @@ def _for_replicas(ctx: Context, value: Value, payload: bytes) -> bytes:
     is_newer = is_newer_payload(payload)
     if type(value) is bytes and not is_newer:
         return payload
-    formats, replicas = ctx.server.replication.formats, ctx.server.replication.replicas
+    formats, replicas = ctx.server.replication.formats, ctx.server.primary_side.replicas
     if not (is_newer or (formats.may_be_misread(payload, replicas) and has_ambiguous_element(value))):
         return payload
     version = formats.for_propagating(replicas, partial(value_needs, value))

@@ -186,7 +186,7 @@ def config_resetstat(ctx: Context) -> Reply:
     """Resets the statistics that INFO reports."""
     ctx.server.statistics.reset()
     ctx.server.lazy_free.freed_objects = 0
-    ctx.server.replication.reset_statistics()
+    ctx.server.primary_side.reset_statistics()
     ctx.server.host.reset_statistics()
     ctx.server.slot_stats.enable(is_enabled=False)  # Discards the counters; refresh() starts them again.
     ctx.server.refresh()

@@ -187,7 +187,7 @@ def _memory(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("mem_not_counted_for_evict", ctx.server.memory.reported_waiting_bytes())
     out.add("mem_replication_backlog", overheads.backlog)
     out.add("mem_total_replication_buffers", overheads.backlog + overheads.replicas)
-    out.add("mem_replica_full_sync_buffer", ctx.server.replication.sync_buffer_bytes)
+    out.add("mem_replica_full_sync_buffer", ctx.server.replica_side.sync_buffer_bytes)
     out.add("mem_clients_slaves", overheads.replicas)
     out.add("mem_clients_normal", overheads.clients)
     out.add("mem_cluster_links", overheads.cluster_links)
@@ -253,9 +253,9 @@ def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("instantaneous_ops_per_sec", rates.ops_per_second)
     _take(out, hosted, _NET)
     out.add("rejected_connections", hosted.pop("rejected_connections", 0))
-    out.add("sync_full", server.replication.full_syncs)
-    out.add("sync_partial_ok", server.replication.partial_syncs)
-    out.add("sync_partial_err", server.replication.partial_refusals)
+    out.add("sync_full", server.primary_side.full_syncs)
+    out.add("sync_partial_ok", server.primary_side.partial_syncs)
+    out.add("sync_partial_err", server.primary_side.partial_refusals)
     out.add("expired_subkeys", statistics.expired_fields)
     out.add("expired_keys", expired)
     out.add("expired_stale_perc", fixed(100 * statistics.expired_stale_share, 2))
@@ -334,7 +334,8 @@ _IO: Fields = dict.fromkeys(_IO_NAMES, 0)
 
 def _replication(ctx: Context, out: InfoText) -> None:
     server = ctx.server
-    out.extend(server.replication.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
+    out.extend(server.replica_side.info_fields(ctx.clock.monotonic_ms()))
+    out.extend(server.primary_side.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
     if server.core is not None and server.options.cluster_write_acks and server.replication.primary is None:
         out.add("write_acks", server.options.cluster_write_acks)
         out.add("write_acks_status", "noreplicas" if server.lacks_in_sync_replicas else "ok")

@@ -121,7 +121,7 @@ def _remember(ctx: Context, key: bytes, stream: Stream, message: Message, id_: i
         return []
     record = [message.producer, message.id_, format_id(id_)]
     # XIDMPRECORD fails if the XADD has trimmed its own entry.
-    if ctx.server.replication.streams_for_redis_8_8() and stream.has(id_):
+    if ctx.server.primary_side.streams_for_redis_8_8() and stream.has(id_):
         return [*propagated, [b"XIDMPRECORD", key, *record]]
     return [*propagated, [b"XACK", key, RESERVED_GROUP, *record]]
 
@@ -147,7 +147,7 @@ def _producers(ctx: Context) -> Producers:
 
 def _settings_record(ctx: Context, key: bytes, producers: Producers) -> list[bytes]:
     duration, size = b"%d" % producers.duration_s, b"%d" % producers.size_max
-    if ctx.server.replication.streams_for_redis_8_8():
+    if ctx.server.primary_side.streams_for_redis_8_8():
         return [b"XCFGSET", key, b"IDMP-DURATION", duration, b"IDMP-MAXSIZE", size]
     return [b"XACK", key, RESERVED_GROUP, duration, size]
 

@@ -47,7 +47,9 @@ def _release(ctx: Context, key: bytes, name: bytes, mode: bytes, args: tuple[byt
         released += 1
         if ctx.propagates():
             propagated.append(_release_command(ctx, ref, id_, deliveries))
-        if not (exists or ctx.server.replication.streams_for_redis_8_8() or ctx.session.kind is Kind.PRIMARY):
+        if not (
+            exists or ctx.server.primary_side.streams_for_redis_8_8() or ctx.session.kind is Kind.PRIMARY
+        ):
             # The entry was deleted and cannot be delivered again. Replicas drop it when they apply the
             # XCLAIM, so drop it here too.
             group.acknowledge(id_)
@@ -61,7 +63,7 @@ def _release(ctx: Context, key: bytes, name: bytes, mode: bytes, args: tuple[byt
 
 def _release_command(ctx: Context, ref: GroupRef, id_: int, deliveries: int) -> list[bytes]:
     """Returns an XNACK for Redis 8.8, or else an XCLAIM for a consumer with an empty name."""
-    if not ctx.server.replication.streams_for_redis_8_8():
+    if not ctx.server.primary_side.streams_for_redis_8_8():
         return claim_command(ref, id_)
     text, count = format_id(id_), b"%d" % deliveries
     return [b"XNACK", ref.key, ref.name, b"FAIL", b"IDS", b"1", text, b"RETRYCOUNT", count, b"FORCE"]

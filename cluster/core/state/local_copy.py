@@ -89,8 +89,8 @@ class LocalCopy:
         self.offset = me.replication_offset = status.offset
         self._update_age(status, primary)
         self.link_up, self.syncing, self.sync_failed = status.link_up, status.syncing, status.sync_failed
-        is_stale = me.is_replica and self.data.state is not DataState.CURRENT
-        self.has_missed_writes &= is_stale
+        lacks_writes = me.is_replica and (self.data.is_stale or self.data.state.is_flawed)
+        self.has_missed_writes &= lacks_writes
         # A replica that is only behind can join the in-sync set before it has caught up.
         if status.link_up and self.data.state >= DataState.BEHIND and primary is not None:
             self.linked_to, self.data_source = primary.node_id, (primary.node_id, primary.config_epoch)
@@ -99,7 +99,7 @@ class LocalCopy:
         self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
         self.is_migrating_keys = status.is_migrating_keys
         self.status_number += 1
-        me.link_down = self._env.settings.unsharded and is_stale
+        me.link_down = self._env.settings.unsharded and lacks_writes
 
     def _update_age(self, status: ReplicationStatus, primary: Peer | None) -> None:
         """Updates `data_age_ms`. A working link does not show that the data is fresh, because the replica may

@@ -96,7 +96,7 @@ class AutopilotHost:
         now_ms = self._world.now_ms()
         synced = (
             replica.node_id
-            for replica in self._server.replication.replicas
+            for replica in self._server.primary_side.replicas
             if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S
         )
         status = NodeStatus(

@@ -416,7 +416,8 @@ class ClientConnection(WaitingConnection):
         self._add_reply(reply, context.argv)
         replication = clients.server.replication
         if self._replies.held_bytes and not replication.offset_frozen:
-            replication.on_outgoing()  # Only a flush requests acks, and these writes may have had theirs.
+            # Only a flush requests acks, and these writes may have had theirs.
+            replication.links.flush_stream_soon()
         self._send_late()
         clients.continue_soon(self)  # The caller may be iterating over the blocked clients.
 

@@ -111,6 +111,7 @@ class NodeCoreHost:
         failover election and how it ranks among the replicas.
         """
         replication = self._server.replication
+        primary_side, replica_side = self._server.primary_side, self._server.replica_side
         divergence, stuck = replication.divergence, self._stuck_scripts
         # A successor needs no PING from a stuck primary, which gets a full sync anyway.
         offset = replication.data_offset if stuck.may_abandon else replication.offset
@@ -118,19 +119,19 @@ class NodeCoreHost:
             offset = divergence.good_offset
         elif replication.data.state <= DataState.DAMAGED:
             offset = 0  # No other replica may wait for this one to be elected.
-        ready = (each for each in replication.replicas if each.is_online or stuck.needs_no_sync(each))
+        ready = (each for each in primary_side.replicas if each.is_online or stuck.needs_no_sync(each))
         fsynced = self._aof.synced_position()
         return ReplicationStatus(
             offset=offset,
-            link_up=replication.link_up,
-            fresh_ms=replication.link.fresh_ms,
+            link_up=replica_side.link_up,
+            fresh_ms=replica_side.link.fresh_ms,
             ping_period_ms=self._server.options.repl_ping_replica_period * 1000,
-            syncing=replication.syncing,
-            primary_is_comparing=replication.link.is_comparing,
+            syncing=replica_side.syncing,
+            primary_is_comparing=replica_side.link.is_comparing,
             has_keys=bool(self._server.stored_count()),
             health=self._server.health,
             online_replicas=tuple(each.node_id for each in ready),
-            sync_failed=bool(replication.link.error) and not replication.link.is_comparing,
+            sync_failed=bool(replica_side.link.error) and not replica_side.link.is_comparing,
             fsynced=fsynced if fsynced.id else None,
             awaits_acks=self._write_acks.holds_writes(),
             is_migrating_keys=bool(self._server.in_transfer),

@@ -110,7 +110,8 @@ class Handover:
         last attempt was too recent. Returns whether a takeover is still possible.
         """
         replication, now_ms = self._node.replication, self._node.world.now_ms()
-        if not replication.replicas:
+        replicas = self._node.server.primary_side.replicas
+        if not replicas:
             # The replica has either died or taken over and disconnected. If it took over, gossip will report
             # that shortly.
             return core.is_failing_over and now_ms < self._attached_ms + _GRACE_MS
@@ -118,12 +119,12 @@ class Handover:
         if core.is_failing_over or now_ms < self._next_attempt_ms:
             return True
         self._next_attempt_ms = now_ms + _RETRY_MS
-        ready = sorted(filter(_is_ready, replication.replicas), key=_progress, reverse=True)
+        ready = sorted(filter(_is_ready, replicas), key=_progress, reverse=True)
         try:
             core.execute(now_ms, HandOver(tuple(replica.node_id for replica in ready)))
         except CommandRefused:
             # A replica that is still in a full sync may be ready soon.
-            return len(ready) < len(replication.replicas)
+            return len(ready) < len(replicas)
         replication.ask_for_acks()
         self._node.after_requests()
         return True

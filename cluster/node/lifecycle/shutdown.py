@@ -182,7 +182,7 @@ class Shutdown:
         return [
             f"Lagging replica {replica.address} reported offset {replication.offset - replica.ack_offset} "
             f"behind master, lag={replica.lag_s(self._node.world.now_ms())}, state={replica.state}."
-            for replica in replication.replicas
+            for replica in self._node.server.primary_side.replicas
             if replica.ack_offset < replication.offset
             # No full sync can begin during a script.
             and not (replica.state == WAIT_BGSAVE and self._node.server.scripting.is_suspended)
@@ -224,7 +224,7 @@ class Shutdown:
         for line in lagging:
             self._node.log("notice", line)
         replication = self._node.replication
-        count = len(replication.replicas)
+        count = len(self._node.server.primary_side.replicas)
         if count and replication.primary is None:
             self._node.log(
                 "notice", f"{count - len(lagging)} of {count} replicas are in sync when shutting down."

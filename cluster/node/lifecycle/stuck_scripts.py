@@ -121,5 +121,5 @@ class StuckScripts:
         ids = {
             each.node_id for each in stuck if core.members.shard_id(each) == core.members.shard_id(core.me)
         }
-        begun = (each.node_id for each in self._server.replication.replicas if each.state != WAIT_BGSAVE)
+        begun = (each.node_id for each in self._server.primary_side.replicas if each.state != WAIT_BGSAVE)
         return bool(ids) and ids.isdisjoint(begun)

@@ -40,7 +40,7 @@ class ReplicaDurability:
         if has_new_copy:
             return self.have_imported_keys(offset)
         is_overdue = self._world.now_ms() - written_ms >= REPLICA_WAIT_MS
-        replicas = self._server.replication.replicas
+        replicas = self._server.primary_side.replicas
         return is_overdue or all(each.ack_offset >= offset for each in replicas if each.is_online)
 
     def have_imported_keys(self, offset: int) -> bool:
@@ -49,7 +49,7 @@ class ReplicaDurability:
         """
         if self._is_synchronous():
             return self._write_acks.acknowledged >= offset
-        core, replicas = self._core, self._server.replication.replicas
+        core, replicas = self._core, self._server.primary_side.replicas
         acked = {each.node_id for each in replicas if each.is_online and each.ack_offset >= offset}
         return all(each.node_id in acked or each.failed for each in core.members.replicas_of(core.me.node_id))
 
@@ -60,4 +60,4 @@ class ReplicaDurability:
 def responsive_replicas(world: World, server: Server) -> list[Replica]:
     """Returns the replicas that CLUSTER SETSLOT and the saving of imported keys wait for."""
     oldest_ack_ms = world.now_ms() - SILENT_REPLICA_MS
-    return [each for each in server.replication.replicas if each.is_online and each.ack_ms > oldest_ack_ms]
+    return [each for each in server.primary_side.replicas if each.is_online and each.ack_ms > oldest_ack_ms]

@@ -157,7 +157,7 @@ class ImportSaver:
         is_saving = self._unsaved and not self._has_failed(self._unsaved[0])
         before, state.unsaved_request = state.unsaved_request, self._unsaved[0].number if is_saving else 0
         if state.unsaved_request != before:
-            self._server.replication.on_synced()
+            self._server.replication.links.acknowledge_stream()
 
     def _start_writing(self) -> None:
         server = self._server

@@ -374,7 +374,7 @@ def _replicas(server: Server) -> Iterator[MetricFamily]:
     now_ms = server.clock.monotonic_ms()
     # Deduplicate: two replicas that have not announced their ports yet would get identical labels, which
     # Prometheus rejects.
-    found = {(*each.name, each.state): each for each in server.replication.replicas}
+    found = {(*each.name, each.state): each for each in server.primary_side.replicas}
     labelled = [
         ({"slave_ip": host, "slave_port": port, "slave_state": state}, each)
         for (host, port, state), each in found.items()

@@ -31,14 +31,14 @@ def why_not_ready(server: Server) -> str:
     if core is not None and core.autopilot.is_needed_as_replica:
         # A rolling restart must not go on to the shard's last copy.
         return "it is about to become the replica of a shard that lacks one"
-    if replication.data.state.is_discarded or replication.syncing:
+    if replication.data.state.is_discarded or server.replica_side.syncing:
         return "it is receiving a full sync from its primary"
     if core is not None and core.autopilot.is_needed_as_voter:
         # A rolling restart that went on to the next voter would cost the majority, without disks for good.
         return "it is about to become a voter"
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""
-    if replication.divergence.will_resync and replication.link_up:
+    if replication.divergence.will_resync and server.replica_side.link_up:
         # It cannot take over until then. One that needs an upgrade instead must not stall the rollout.
         return "it could not apply a command from its primary, and needs a full sync"
     if replication.primary is not None and not replication.is_stale:
@@ -63,7 +63,7 @@ def _has_substitute(server: Server, core: Core) -> bool:
     if core.me.is_replica:
         others = [core.members.my_primary()]
     elif core.me.owned:
-        others = [core.members.get(each.node_id) for each in server.replication.replicas if each.is_online]
+        others = [core.members.get(each.node_id) for each in server.primary_side.replicas if each.is_online]
     else:
         return True
     return any(each and not (each.health.is_sick or each.failing or each.is_loading) for each in others)
@@ -72,11 +72,15 @@ def _has_substitute(server: Server, core: Core) -> bool:
 def _primary_is_gone(server: Server) -> bool:
     """Whether this replica's primary appears to be down."""
     core, replication = server.core, server.replication
-    was_in_sync = replication.link.was_up and replication.data.state.is_complete and not replication.link_up
+    was_in_sync = (
+        server.replica_side.link.was_up
+        and replication.data.state.is_complete
+        and not server.replica_side.link_up
+    )
     if core is None:
         return was_in_sync
     # A dead member is suspected only after 1.5 node timeouts, so assume that it is down until then.
-    down_ms = server.clock.monotonic_ms() - replication.link.down_since_ms
+    down_ms = server.clock.monotonic_ms() - server.replica_side.link.down_since_ms
     if was_in_sync and down_ms <= 2 * server.options.cluster_node_timeout:
         return True
     primary = core.members.my_primary()

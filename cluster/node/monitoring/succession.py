@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from starling.cluster.core.core import Core
-from starling.cluster.replication.replication import Replication
+from starling.cluster.replication.primary import Replica
 from starling.protocol.data_state import DataState
 
 _LAG_MAX_MS = 2500
 """A replica acks once a second, so this allows for one late ack."""
 
 
-def succession_fields(core: Core, replication: Replication, now_ms: int) -> dict[str, str | int]:
+def succession_fields(core: Core, replicas: list[Replica], now_ms: int) -> dict[str, str | int]:
     fields: dict[str, str | int] = {}
     if core.me.is_replica:
         fields["cluster_successor_status"] = _successor_status(core)
     else:
-        fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replication, now_ms)))
+        fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replicas, now_ms)))
     if core.indirect_ids:
         fields["cluster_indirect_ids"] = " ".join(sorted(core.indirect_ids))
     if core.is_failing_over or core.voters.are_changing:
@@ -30,10 +30,10 @@ def _successor_status(core: Core) -> str:
     return "ok" if is_current and core.local_copy.data_age_ms <= _LAG_MAX_MS else "behind"
 
 
-def _in_sync_ids(core: Core, replication: Replication, now_ms: int) -> set[str]:
+def _in_sync_ids(core: Core, replicas: list[Replica], now_ms: int) -> set[str]:
     ids = {
         replica.node_id
-        for replica in replication.replicas
+        for replica in replicas
         if replica.is_online
         and not replica.is_leaving
         and now_ms - replica.ack_ms <= _LAG_MAX_MS

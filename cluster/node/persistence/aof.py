@@ -85,7 +85,6 @@ class AofWriter:
         self.annotations = PositionAnnotations(server, self.backlog)
         self._rewound = (-1, 0)
         """The AOF bytes and the replication offset just after the stream was last rewound."""
-        server.replication.on_rewound = self._stream_rewound
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
         self._next: _NextIncrement | None = None
@@ -106,13 +105,13 @@ class AofWriter:
         self.size_bytes = 0
         self.delayed_syncs = 0
         self._children, self._host = children, host
-        self.saved_writes = SavedWrites(world, server.core, server.replication) if server.core else None
+        self.saved_writes = SavedWrites(world, server.core, server) if server.core else None
 
     def record_ids(self) -> None:
         if self._file is not None:
             self.annotations.append_if_id_changed()
 
-    def _stream_rewound(self) -> None:
+    def stream_rewound(self) -> None:
         self.annotations.rewound()
         self._rewound = (self._aof_buffer.fed_bytes, self._server.replication.offset)
 
@@ -191,7 +190,7 @@ class AofWriter:
             self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
             self.tick()
             self._host.update_data_proof()
-            self._server.replication.on_synced()
+            self._server.replication.links.acknowledge_stream()
 
     def drop_increment(self) -> None:
         """Deletes the next incremental file after its rewrite has failed or been cancelled."""
@@ -473,7 +472,7 @@ class AofWriter:
             if size_bytes <= self._rewound[0]:  # Later offsets now belong to other commands.
                 offset = min(offset, self._rewound[1])
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = size_bytes, offset
-            self._server.replication.attachments.wake_waiters()
+            self._server.primary_side.wake_waiters()
 
     def _publish_error(self) -> None:
         """Makes the server reject writes for as long as there is an AOF write or fsync error."""
@@ -539,7 +538,7 @@ class AofWriter:
         if not failure:
             if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
                 self._mark_synced(written[0], written[1])
-            self._server.replication.on_synced()
+            self._server.replication.links.acknowledge_stream()
             self._host.aof_synced()
         if failure:
             self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")

@@ -39,7 +39,6 @@ class AofBacklog:
         self._world = world
         self._server = server
         self._replication = server.replication
-        self._replication.aof_covers, self._replication.aof_idle_start = self.covers, self._idle_start
         self._folder = folder
         self._increments: list[_Increment] = []
         self._offsets, self._positions, self._crcs = array("q"), array("q"), array("q")
@@ -61,7 +60,8 @@ class AofBacklog:
             return False
         return max(self._offsets[0], self._oldest_offset) <= offset <= self._replication.offset
 
-    def _idle_start(self) -> range:
+    def idle_start(self) -> range:
+        """Returns the offsets just before the AOF's first one that no write separates from it."""
         return range(self._data_offsets[0], self._offsets[0]) if self._offsets else range(0)
 
     def is_indexed(self, offset: int) -> bool:
@@ -164,7 +164,7 @@ class AofBacklog:
     def trim(self) -> None:
         """Gives up what exceeds `repl-backlog-aof-size`, and the old files that no replica needs."""
         self._replicas_max = max(
-            self._replicas_max, sum(each.is_online for each in self._replication.replicas)
+            self._replicas_max, sum(each.is_online for each in self._server.primary_side.replicas)
         )
         self._forget(max(0, bisect_right(self._offsets, self._oldest_offset) - 1))
         ttl_ms = self._server.options.repl_backlog_ttl * 1000
@@ -184,7 +184,8 @@ class AofBacklog:
         core, replication = self._server.core, self._replication
         if core is None:
             count = sum(
-                each.ack_offset >= offset and each.ack_ms >= synced_ms for each in replication.replicas
+                each.ack_offset >= offset and each.ack_ms >= synced_ms
+                for each in self._server.primary_side.replicas
             )
             return replication.primary is None and count < self._replicas_max
         shard = (each for each in core.members.others if core.members.same_shard(each, core.me))

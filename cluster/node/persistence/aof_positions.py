@@ -29,7 +29,6 @@ class PositionAnnotations:
     def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
-        self._replication.on_unrecorded = self._take_stream
         self._backlog = backlog
         self._divergence, self._formats = server.replication.divergence, server.replication.formats
         self._delta, self._fields = DeltaEncoder(), bytearray()
@@ -170,7 +169,7 @@ class PositionAnnotations:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
             self.position_offset = offset
 
-    def _take_stream(self) -> None:
+    def take_stream(self) -> None:
         """Keeps Pub/Sub messages and PINGs from piling up while there is no write."""
         if self._is_applied():
             self._describe_stream()
@@ -209,12 +208,11 @@ class PositionAnnotations:
                 distance, self._link, self._had_field_expiry, replication.history(), replication.token
             )
             delta = delta + checkpoint.encode()
-        database = replication.database if replication.primary is None else replication.applied_database()
         clear(self._fields)
         add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at, b" ")
         add_number(self._fields, b"", offset, b" ")
         add_number(self._fields, b"", offset - replication.data_offset, b" ")
-        add_number(self._fields, b"", database, b" ")
+        add_number(self._fields, b"", replication.database, b" ")
         self._sum()
         self.crc = add_trailer(pending, self._fields, delta, self.crc)
         self._summed_at = self._batch_at = aof_buffer.taken_bytes + len(pending)

@@ -254,4 +254,4 @@ class DataProof:
         if self._replication.has_outdated_proof != (self._may_have_proof and not is_complete):
             self._replication.has_outdated_proof ^= True
             # The primary has ignored our acks meanwhile, and does not ask again.
-            self._world.call_at(self._world.now_ms(), self._replication.on_synced)
+            self._world.call_at(self._world.now_ms(), self._replication.links.acknowledge_stream)

@@ -229,7 +229,7 @@ class DataSet:
         self._allow_partial_resync()
         is_resumed = self._aof_end is not None and self._resume_from_aof(*self._aof_end, position.offset)
         self.rdb.expired_keys.clear()
-        self._replication.inherit(position, self.world.now_ms())
+        self._replication.inherit(position)
         if self.server.core is not None and not self._starts_as_replica():
             self._replication.pinned = position
         if is_resumed and self.server.options.appendonly:
@@ -258,7 +258,7 @@ class DataSet:
         # would go to a wrong one.
         if database >= len(self.server.databases):
             return False
-        self._replication.resume(loaded, database, self.world.now_ms(), as_replica=self._starts_as_replica())
+        self._replication.resume(loaded, database, as_replica=self._starts_as_replica())
         return True
 
     def _allow_partial_resync(self) -> None:

@@ -32,7 +32,7 @@ class Persistence:
         self.loading = Loading(world, log, server)
         children = ChildTracker(world)
         self.aof = AofWriter(world, log, server, folder, children, host)
-        aux = partial(_rdb_aux, server, engine)
+        aux = partial(_rdb_aux, server)
         self.rdb = RdbPersistence(
             world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host
         )
@@ -46,20 +46,18 @@ class Persistence:
         self.aof.delayed_syncs = self.rdb.saves = self.aof_rewriter.count = self.aof_rewriter.failures = 0
 
 
-def _rdb_aux(server: Server, engine: Engine) -> dict[bytes, bytes]:
+def _rdb_aux(server: Server) -> dict[bytes, bytes]:
     """Returns the replication fields for an RDB file.
 
     They include the database that is currently selected in the replication stream. A replica that
     continues from this file needs that number, because the stream does not repeat the SELECT.
     """
     replication = server.replication
-    is_replica = replication.primary is not None
-    database = engine.applied_database if is_replica else replication.database
     position = {AUX_FIELD: replication.position().encode()} if server.core is not None else {}
     if replication.divergence.error or replication.backlog is None:
         return position  # Without repl-id, a restart from this file leads to a full sync.
     return position | {
-        b"repl-stream-db": b"%d" % database,
+        b"repl-stream-db": b"%d" % replication.database,
         b"repl-id": replication.id.encode(),
         b"repl-offset": b"%d" % replication.offset,
         TOKEN_FIELD: replication.token,

@@ -6,6 +6,7 @@ from starling.cluster.replication.replication cimport Replication
 @cython.final
 cdef class SavedWrites:
     cdef Replication _replication
+    cdef list _replicas
     cdef object _world, _core, _reported_links
 
     cpdef written(self)

@@ -5,21 +5,21 @@ from __future__ import annotations
 from starling.cluster.core.core import Core
 from starling.cluster.core.server_reports import WritesSaved
 from starling.cluster.node.world import World
-from starling.cluster.replication.replication import Replication
+from starling.cluster.server.server import Server
 
 
 class SavedWrites:
     """A primary without files reports nothing, because even a replica that is behind has more to offer."""
 
-    def __init__(self, world: World, core: Core, replication: Replication) -> None:
+    def __init__(self, world: World, core: Core, server: Server) -> None:
         self._world = world
         self._core = core
-        self._replication = replication
+        self._replication, self._replicas = server.replication, server.primary_side.replicas
         self._reported_links: int | None = None
 
     def written(self) -> None:
         """Called before writes are answered. After the first that a replica misses, the cron will do."""
-        if self._reported_links != (links := len(self._replication.replicas)):
+        if self._reported_links != (links := len(self._replicas)):
             self.report()
             self._reported_links = links
 
@@ -28,7 +28,7 @@ class SavedWrites:
         self._reported_links = None
         if core.me.is_replica or core.settings.write_acks or core.local_copy.is_comparing_data:
             return
-        online = {each.node_id for each in replication.replicas if each.is_online}
+        online = {each.node_id for each in self._replicas if each.is_online}
         if unlinked := tuple(
             each for each in core.members.replica_index.of(core.me.node_id) if each not in online
         ):

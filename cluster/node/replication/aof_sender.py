@@ -31,7 +31,7 @@ class AofSender:
     _parts: Iterator[bytes] | None = None
 
     def start(self) -> None:
-        self._host.replication.migration_buffers.add(self._buffered_bytes)
+        self._host.server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._schedule(0)
 
     def _buffered_bytes(self) -> int:
@@ -48,7 +48,7 @@ class AofSender:
     def _send(self) -> None:
         host, channel = self._host, self._channel
         end_ns = host.world.stopwatch_ns() + SLICE_NS
-        while channel.replica in host.replication.replicas and not channel.is_dropped:
+        while channel.replica in host.server.primary_side.replicas and not channel.is_dropped:
             if host.replication.backlog is not None and host.replication.backlog.covers(self._offset + 1):
                 channel.replica.next_offset = self._offset + 1
                 self._on_caught_up()
@@ -96,4 +96,4 @@ class AofSender:
 
     def _end(self) -> None:
         self._parts = None
-        self._host.replication.migration_buffers.discard(self._buffered_bytes)
+        self._host.server.primary_side.migration_buffers.discard(self._buffered_bytes)

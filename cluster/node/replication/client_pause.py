@@ -14,10 +14,10 @@ def holds_stream(host: ReplicaHost) -> bool:
     """Returns whether the stream must wait. The pause is ignored where it would lose writes or make the shard
     unavailable.
     """
-    server, replication = host.server, host.replication
-    if not (server.is_paused_for("client") and replication.link_up):
+    server, replica_side = host.server, host.server.replica_side
+    if not (server.is_paused_for("client") and replica_side.link_up):
         return False
-    if replication.sync_buffer_bytes >= replication.sync_buffer_limit_bytes:
+    if replica_side.sync_buffer_bytes >= replica_side.sync_buffer_limit_bytes:
         return False  # A full buffer stops reading, which would hide the primary's death.
     core = server.core
     if core is None:

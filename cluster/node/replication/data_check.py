@@ -55,8 +55,7 @@ class DataCheck:
     def __init__(self, host: ReplicaHost, reconnect: Callable[[], None]) -> None:
         """`reconnect` replaces this replica's connection to its primary."""
         self._host = host
-        self._replication = host.replication
-        self._replication.on_marker = self._marker_reached
+        self._replication, self._replica_side = host.replication, host.server.replica_side
         self._reconnect = reconnect
         self._job: _Job | None = None
 
@@ -76,7 +75,7 @@ class DataCheck:
                 self._resync(session, replication_id)
                 return replication.data_generation
             case [b"generation"]:
-                is_settled = replication.link_up and not replication.link.wants_full_sync
+                is_settled = self._replica_side.link_up and not self._replica_side.link.wants_full_sync
                 return replication.data_generation if is_settled else None
             case [b"address"] if core is not None:
                 node = core.settings, core.me, session.origin
@@ -92,14 +91,14 @@ class DataCheck:
 
     def stop(self) -> None:
         job, self._job = self._job, None
-        self._replication.awaited_marker = b""
+        self._replica_side.awaited_marker = b""
         if job is not None and job.child is not None:
             job.child.kill()
 
     def _obstacle(self, replication_id: bytes) -> str:
         """Returns an error unless this node writes or applies the stream with this ID."""
         replication = self._replication
-        if self._host.server.loading or replication.syncing:
+        if self._host.server.loading or self._replica_side.syncing:
             return "TRYAGAIN it is syncing or loading its data"
         if replication.is_stale:
             return "TRYAGAIN its link to the primary is down"
@@ -115,7 +114,7 @@ class DataCheck:
         if error := self._obstacle(replication_id):
             raise CommandError(error)
         self.stop()
-        marker = self._replication.awaited_marker = b"%b:%b:" % (OPTION, token)
+        marker = self._replica_side.awaited_marker = b"%b:%b:" % (OPTION, token)
         self._job = _Job(session, marker, buckets, replication_id, self._replication.data_generation)
 
     def _job_of(self, session: Session) -> _Job:
@@ -135,7 +134,7 @@ class DataCheck:
         self._replication.feed_control([b"REPLCONF", b"capa", b"%b%d" % (job.marker, now_ms)])
         self._fork(job, now_ms)
 
-    def _marker_reached(self, marker: bytes) -> None:
+    def marker_reached(self, marker: bytes) -> None:
         job = self._job
         if job is not None and job.state == WAITING:
             self._fork(job, parse_integer(marker.removeprefix(job.marker)) or 0)
@@ -185,7 +184,7 @@ class DataCheck:
         if error := self._obstacle(replication_id):
             raise CommandError(error)
         self._host.log("notice", f"Full resync requested by the client at {session.address}")
-        self._replication.link.wants_full_sync = True
+        self._replica_side.link.wants_full_sync = True
         self._reconnect()
 
 

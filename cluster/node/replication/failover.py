@@ -19,7 +19,9 @@ from typing import Protocol
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.primary import Replica
-from starling.cluster.replication.replication import FAILING_OVER, NO_FAILOVER, WAITING_FOR_SYNC, Replication
+from starling.cluster.replication.primary_side import FAILING_OVER, NO_FAILOVER, WAITING_FOR_SYNC
+from starling.cluster.replication.replication import Replication
+from starling.cluster.server.server import Server
 
 PAUSE_MS = 1 << 40
 """How long FAILOVER pauses writes: effectively forever, because it unpauses them explicitly when it ends."""
@@ -31,6 +33,7 @@ class FailoverHost(Protocol):
     world: World
     log: Log
     replication: Replication
+    server: Server
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
@@ -51,7 +54,7 @@ class CoordinatedFailover:
         host = self._host
         self._target, self._forces = target, forces
         self._deadline_ms = host.world.now_ms() + timeout_ms if timeout_ms else 0
-        host.replication.failover_state = WAITING_FOR_SYNC
+        host.server.primary_side.failover_state = WAITING_FOR_SYNC
         host.pause_writes(host.world.now_ms() + PAUSE_MS)
         host.log("notice", f"FAILOVER requested to {self._target_name()}.")
 
@@ -61,9 +64,9 @@ class CoordinatedFailover:
     def tick(self) -> None:
         """Demotes this primary once the chosen replica has caught up, and enforces the TIMEOUT option."""
         host = self._host
-        if host.replication.failover_state != WAITING_FOR_SYNC:
+        if host.server.primary_side.failover_state != WAITING_FOR_SYNC:
             return
-        ready = next(filter(self._is_ready, host.replication.replicas), None)
+        ready = next(filter(self._is_ready, host.server.primary_side.replicas), None)
         if ready is not None:
             self._target = ready.name
             host.log("notice", f"Failover target {self._target_name()} is synced, failing over.")
@@ -80,7 +83,7 @@ class CoordinatedFailover:
         return is_wanted and replica.is_online and replica.ack_offset == self._host.replication.offset
 
     def _hand_over(self, target: tuple[str, int]) -> None:
-        self._host.replication.failover_state = FAILING_OVER
+        self._host.server.primary_side.failover_state = FAILING_OVER
         self._host.replicate_from(target)
 
     def answered(self, *, accepted: bool) -> None:
@@ -96,8 +99,8 @@ class CoordinatedFailover:
         """Aborts the failover, and restores the primary role if it was already given up."""
         host = self._host
         host.log("notice", f"FAILOVER to {self._target_name()} aborted: {why}")
-        was_failing_over = host.replication.failover_state == FAILING_OVER
-        host.replication.failover_state = NO_FAILOVER
+        was_failing_over = host.server.primary_side.failover_state == FAILING_OVER
+        host.server.primary_side.failover_state = NO_FAILOVER
         if was_failing_over:
             host.replicate_from(None)
         self._clear()
@@ -105,5 +108,5 @@ class CoordinatedFailover:
     def _clear(self) -> None:
         self._target = None
         self._deadline_ms = 0
-        self._host.replication.failover_state = NO_FAILOVER
+        self._host.server.primary_side.failover_state = NO_FAILOVER
         self._host.pause_writes(0)

@@ -52,7 +52,7 @@ class LinkWarnings:
         server = self._server
         if server.loading or core.local_copy.is_comparing_data:
             return
-        links = server.replication.replicas
+        links = server.primary_side.replicas
         active = {each.node_id for each in links if not each.is_online or each.lag_s(now_ms) < ACK_LAG_S}
         for peer in core.members.replicas_of(core.me.node_id):
             if peer.node_id not in active:
@@ -64,11 +64,12 @@ class LinkWarnings:
                 yield peer, text
 
     def _stalled_primary(self, core: Core, now_ms: int) -> Iterator[tuple[Peer, str]]:
-        replication, primary = self._server.replication, core.members.my_primary()
-        if primary is None or replication.primary is None or replication.syncing:
+        replication, side = self._server.replication, self._server.replica_side
+        primary = core.members.my_primary()
+        if primary is None or replication.primary is None or side.syncing:
             return
-        link = replication.link
-        if replication.link_up:
+        link = side.link
+        if side.link_up:
             # An idle link is silent too, but the primary's next write or ping raises its offset.
             is_behind = primary.replication_offset > replication.offset
             is_stalled = is_behind and now_ms - link.last_io_ms > INTERVAL_MS
@@ -82,7 +83,7 @@ class LinkWarnings:
             )
             yield (
                 primary,
-                text + ("." if replication.link_up else ", and the primary's bind and TLS settings."),
+                text + ("." if side.link_up else ", and the primary's bind and TLS settings."),
             )
 
     def _address(self, peer: Peer) -> str:

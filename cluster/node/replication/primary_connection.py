@@ -20,6 +20,7 @@ from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.migration.atomic.handshake import unsaved_report
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.replication import sync_receiver
+from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.client_pause import PAUSE_POLL_MS, holds_stream
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.rdb_channel import RdbChannel, StreamBuffer
@@ -42,7 +43,7 @@ from starling.cluster.replication.replica import (
     SnapshotEnds,
     Write,
 )
-from starling.cluster.replication.replication import RETRY_MS
+from starling.cluster.replication.replica_side import RETRY_MS
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
 from starling.protocol.data_state import DataEvent, DataState
@@ -75,18 +76,19 @@ class PrimaryConnection:
         disk_failed: bool,
         connect_again: Callable[[bool], None],
         drop_replicas: Callable[[], None],
+        marker_reached: Callable[[bytes], None],
     ) -> None:
         """Starts connecting to the primary. `is_resumed` is True for an immediate reconnect after losing a
         connection that was in sync. The `connect_again` callback takes that flag and opens the next
         connection.
         """
-        self._host = host
+        self._host, self._replica_side = host, host.server.replica_side
         self._server, self._replication, self._engine = host.server, host.replication, host.engine
         self._publications, self._rdb = host.server.publications, host.persistence.rdb
         self._clock, self._traffic = host.clock, host.clients.traffic
         self._before_reply, self._after_requests = host.before_reply, host.after_requests
         self._connect_again = connect_again
-        self._drop_replicas = drop_replicas
+        self._drop_replicas, self._marker_reached = drop_replicas, marker_reached
         self._primary = primary
         self._link: Link | None = None
         self._rdb_channel: RdbChannel | None = None
@@ -96,7 +98,7 @@ class PrimaryConnection:
         self._receiver: SyncReceiver | None = None
         self.disk_failed = disk_failed
         """Whether a snapshot could not be stored since the last successful full sync from this primary."""
-        self._earlier_failures = host.replication.link.failed_syncs
+        self._earlier_failures = host.server.replica_side.link.failed_syncs
         self._has_whole_snapshot = False
         self._after_load: list[Callable[[], None]] = []
         self._ended: str | None = None
@@ -113,7 +115,12 @@ class PrimaryConnection:
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
         host.log("notice", "MASTER <-> REPLICA sync started")
         self._machine = PrimaryLink(
-            host.replication, host.options, host.world.now_ms(), lambda: host.server.users.member.request
+            host.replication,
+            host.server.primary_side,
+            self._replica_side,
+            host.options,
+            self,
+            host.world.now_ms(),
         )
         self._connect(self)
 
@@ -189,7 +196,7 @@ class PrimaryConnection:
         but for at most `wait_ms`.
         """
         if self._link is None or not (
-            self._replication.link_up and self._primary_supports(Capability.LEAVING_REPLICAS)
+            self._replica_side.link_up and self._primary_supports(Capability.LEAVING_REPLICAS)
         ):
             return False
         now_ms = self._host.world.now_ms()
@@ -214,7 +221,7 @@ class PrimaryConnection:
         if self._over:
             return
         now_ms = self._host.world.now_ms()
-        silent_ms = now_ms - self._replication.link.last_io_ms
+        silent_ms = now_ms - self._replica_side.link.last_io_ms
         if self._has_held_writes and silent_ms > self._host.options.repl_timeout * 1000:
             self.kill()  # The protocol's own timeout would discard them.
             return
@@ -231,7 +238,7 @@ class PrimaryConnection:
         if core is not None and self._has_caught_up and core.local_copy.is_too_old():
             primary = core.members.my_primary()
             if primary is not None and primary.replication_offset > replication.offset:
-                replication.catch_up_to(primary.replication_offset)
+                self._replica_side.catch_up_to(primary.replication_offset)
                 self._has_caught_up = False
 
     def socket_state(self) -> SocketState:
@@ -241,6 +248,15 @@ class PrimaryConnection:
         """Sends REPLCONF ACK immediately."""
         self._machine.acknowledge(self._host.world.now_ms())
         self._run_effects()
+
+    def member_login(self) -> list[bytes]:
+        return self._server.users.member.request
+
+    def describe_data(self) -> bytes:
+        return describe_data(self._server).encode()
+
+    def stream_rewound(self) -> None:
+        self._host.persistence.aof.stream_rewound()
 
     # Endpoint callbacks
 
@@ -283,7 +299,7 @@ class PrimaryConnection:
         self._run_effects()
         self._after_requests()
         if self._replication.unrecorded:
-            self._replication.on_unrecorded()
+            self._host.persistence.aof.annotations.take_stream()
         if self._publications.held:
             self._publications.release(self._host.world.now_ms())
 
@@ -297,7 +313,7 @@ class PrimaryConnection:
         if is_draining or self._holds_only_copy:
             self._ended = reason
         elif not self._over:
-            self._end(reason, at_once=self._replication.link_up)
+            self._end(reason, at_once=self._replica_side.link_up)
 
     def _end(self, reason: str, *, at_once: bool = False) -> None:
         self._over = True
@@ -313,7 +329,7 @@ class PrimaryConnection:
                 self._schedule_retry(at_once=at_once)
 
     def _schedule_retry(self, *, at_once: bool) -> None:
-        host, failures = self._host, self._replication.link.failed_syncs
+        host, failures = self._host, self._replica_side.link.failed_syncs
         retry = partial(self._retry, is_resumed=at_once)
         if failures > self._earlier_failures:
             delay_ms = max(self._retry_ms, retry_delay_ms(failures))
@@ -344,7 +360,7 @@ class PrimaryConnection:
 
     def _report_link(self) -> None:
         self._report_unsaved()
-        is_up = self._replication.link_up
+        is_up = self._replica_side.link_up
         is_news = not self._has_caught_up and self._catch_up()
         if is_up != self._was_up:
             self._was_up = is_up
@@ -355,7 +371,7 @@ class PrimaryConnection:
             self._host.primary_link_changed()
         elif is_news:
             self._host.primary_link_changed()
-        if self._replication.link.is_comparing != self._was_comparing:
+        if self._replica_side.link.is_comparing != self._was_comparing:
             self._was_comparing = not self._was_comparing
             self._host.primary_link_changed()
 
@@ -363,8 +379,10 @@ class PrimaryConnection:
         """Makes the data current once the gap is closed, and returns whether it is."""
         replication, core = self._replication, self._server.core
         # A change of primary waits for a running script or load, and the old link proves nothing meanwhile.
-        is_wanted = core is None or (core.me.primary_id == replication.primary_id and core.identity.is_held)
-        self._has_caught_up = replication.has_reached_primary and is_wanted and not self.is_stopped
+        is_wanted = core is None or (
+            core.me.primary_id == self._replica_side.primary_id and core.identity.is_held
+        )
+        self._has_caught_up = self._replica_side.has_reached_primary and is_wanted and not self.is_stopped
         if self._has_caught_up:
             replication.data.apply(DataEvent.CATCH_UP)
         return self._has_caught_up
@@ -375,7 +393,7 @@ class PrimaryConnection:
         """
         server = self._server
         number = server.slot_state.unsaved_request
-        if number == self._reported_request or self._link is None or not server.replication.link_up:
+        if number == self._reported_request or self._link is None or not server.replica_side.link_up:
             return
         if self._primary_supports(Capability.SAVED_IMPORTS):
             self._reported_request = number
@@ -432,7 +450,7 @@ class PrimaryConnection:
             if batch.marker:
                 for argv in commands[: batch.marker_index]:
                     self._engine.apply(argv)
-                replication.on_marker(batch.marker)
+                self._marker_reached(batch.marker)
                 commands = commands[batch.marker_index :]
             for argv in commands:
                 self._engine.apply(argv)
@@ -517,7 +535,7 @@ class PrimaryConnection:
             )
 
     def _load_failed(self, error: CorruptFile | LoadError) -> None:
-        link = self._replication.link
+        link = self._replica_side.link
         link.back_off(str(error), is_unsupported=isinstance(error.__cause__ or error, UnsupportedFile))
         self._retry_ms = link.retry_delay_ms
         self._machine.full_sync_failed(
@@ -528,7 +546,7 @@ class PrimaryConnection:
     def _abandon(self) -> None:
         self._close_rdb_channel()
         if self._buffer is not None:
-            self._buffer, self._replication.sync_buffer_bytes = None, 0
+            self._buffer, self._replica_side.sync_buffer_bytes = None, 0
         receiver, self._receiver = self._receiver, None
         if receiver is not None:
             receiver.abandon()
@@ -550,10 +568,9 @@ class PrimaryConnection:
             self.disk_failed = False
             host.engine.restart_stream()
             database = aux.get(b"repl-stream-db", b"0")
-            if database.isdigit():
-                host.engine.apply([b"SELECT", database])
+            host.engine.apply([b"SELECT", database if database.isdigit() else b"0"])
             self._machine.loaded(host.world.now_ms())
-            host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.now_ms())
+            host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")))
             host.replication.take_token(aux.get(TOKEN_FIELD, FIRST_TOKEN))
             host.persistence.rdb.full_sync_done()
             if self.is_stopped:
@@ -594,7 +611,7 @@ class PrimaryConnection:
             if self._buffer is buffer and self._link is not None and holds_stream(self._host):
                 self._was_paused = True
                 self._drain_soon(buffer, PAUSE_POLL_MS)
-            elif not self._replication.link_up or not run_guarded(world, "the buffered stream", drain):
+            elif not self._replica_side.link_up or not run_guarded(world, "the buffered stream", drain):
                 self._hang_up()
 
         world.call_at(world.now_ms() + delay_ms, lambda: self._engine.when_idle(step))

@@ -55,11 +55,11 @@ class StreamBuffer:
     """Holds the stream from `link`. While it is full, reading pauses and the primary buffers the rest."""
 
     def __init__(self, host: ReplicaHost, link: Link) -> None:
-        self._replication = host.replication
+        self._replica_side = host.server.replica_side
         self._link = link
         self._blocks = Backlog(0, 0)
         self._is_paused = False
-        self._replication.sync_buffer_peak_bytes = 0
+        self._replica_side.sync_buffer_peak_bytes = 0
 
     @property
     def size_bytes(self) -> int:
@@ -76,10 +76,10 @@ class StreamBuffer:
         return data
 
     def _resized(self) -> None:
-        replication = self._replication
-        replication.sync_buffer_bytes = self.size_bytes
-        replication.sync_buffer_peak_bytes = max(replication.sync_buffer_peak_bytes, self.size_bytes)
-        is_full = self.size_bytes >= replication.sync_buffer_limit_bytes
+        replica_side = self._replica_side
+        replica_side.sync_buffer_bytes = self.size_bytes
+        replica_side.sync_buffer_peak_bytes = max(replica_side.sync_buffer_peak_bytes, self.size_bytes)
+        is_full = self.size_bytes >= replica_side.sync_buffer_limit_bytes
         if is_full != self._is_paused:
             self._is_paused = is_full
             (self._link.pause_reading if is_full else self._link.resume_reading)()

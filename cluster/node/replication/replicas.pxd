@@ -5,6 +5,7 @@ from starling.cluster.node.clients.connections cimport ClientConnection
 from starling.cluster.node.clients.registry cimport Clients
 from starling.cluster.node.replication.channel cimport ReplicaChannel
 from starling.cluster.replication.backlog cimport Backlog
+from starling.cluster.replication.primary_side cimport PrimarySide
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.values.integers cimport parse_integer
@@ -17,6 +18,7 @@ cdef str _ONLINE, _SEND_BULK
 @cython.final
 cdef class ReplicaLinks:
     cdef Replication _replication
+    cdef PrimarySide _primary_side
     cdef Clients _clients
     cdef WriteAcks _write_acks
     cdef dict _channels

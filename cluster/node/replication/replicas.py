@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
+from starling.cluster.node.replication.admission import older_data, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
@@ -27,7 +27,7 @@ from starling.cluster.replication.primary import (
     SEND_BULK,
     Replica,
 )
-from starling.cluster.replication.replication import NO_FAILOVER
+from starling.cluster.replication.primary_side import NO_FAILOVER
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
@@ -65,10 +65,7 @@ class ReplicaLinks:
         self._replication, self._clients, self._write_acks = host.replication, host.clients, host.write_acks
         self._call_soon, self._replica_acked = host.world.call_soon, host.replica_acked
         host.engine.on_ack = self._take_ack
-        self._replication.on_outgoing = self._flush_soon
-        self._replication.on_synced = self._synced
-        self._replication.describe_data = lambda: describe_data(host.server).encode()
-        self._replication.applied_database = partial(getattr, host.engine, "applied_database")
+        self._primary_side, self._replica_side = host.server.primary_side, host.server.replica_side
         self._channels: dict[int, ReplicaChannel] = {}
         self._sync_sender = SyncSender(host, self._channels, self.flush, self._go_online)
         self._needs_full_sync: deque[tuple[str, int]] = deque(maxlen=REFUSED_REPLICAS_MAX)
@@ -89,7 +86,7 @@ class ReplicaLinks:
         """Starts replicating from the primary at this address."""
         connection = self._primary_connection
         if self._replication.primary == (host, port) and not (connection and connection.is_stopped):
-            if self._replication.is_catching_up:
+            if self._replica_side.is_catching_up:
                 self._reconnect()  # We have left this primary and returned, so its link proves nothing.
             return
         if was_primary := self._replication.primary is None:
@@ -99,7 +96,7 @@ class ReplicaLinks:
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
         self._disconnect_primary()
-        self._replication.replicate_from(host, port, self._host.world.now_ms())
+        self._replica_side.replicate_from(host, port, self._host.world.now_ms())
         if was_primary:
             self._host.engine.after_request(self._select_database)
         self.connect((host, port))
@@ -125,6 +122,7 @@ class ReplicaLinks:
             disk_failed=self._primary_connection is not None and self._primary_connection.disk_failed,
             connect_again=lambda is_resumed: self.connect(primary, is_resumed=is_resumed),
             drop_replicas=self.drop_replicas,
+            marker_reached=self._data_check.marker_reached,
         )
 
     def identity_changed(self) -> None:
@@ -167,7 +165,7 @@ class ReplicaLinks:
             self._host.fatal(f"Fatal: this node was promoted, but can't load its data: {failure}")
             return
         was_discarded = self._replication.data.state.is_discarded
-        self._replication.promote(self._host.world.now_ms())
+        self._replica_side.promote()
         self._sharding_counts.promoted()
         if was_discarded:
             self._host.data_replaced()  # Otherwise new writes would be appended to the discarded data's AOF.
@@ -211,7 +209,7 @@ class ReplicaLinks:
         self._sharding_counts.tick(self._host.world.now_ms())
         self._host.server.publications.release(self._host.world.now_ms())
         had_backlog = self._replication.backlog is not None
-        self._replication.tick(now_ms)
+        self._primary_side.tick(now_ms)
         if had_backlog and self._replication.backlog is None:
             seconds = self._host.options.repl_backlog_ttl
             self._host.log(
@@ -221,7 +219,7 @@ class ReplicaLinks:
         if keeps_alive:
             self._kept_alive_ms = now_ms
         for channel in list(self._channels.values()):
-            if channel.replica in self._replication.replicas:
+            if channel.replica in self._primary_side.replicas:
                 self._check_replica(channel, now_ms, keeps_alive=keeps_alive)
 
     def _check_replica(self, channel: ReplicaChannel, now_ms: int, *, keeps_alive: bool) -> None:
@@ -245,16 +243,15 @@ class ReplicaLinks:
             elif now_ms - channel.progress_ms > timeout_ms:
                 self._drop(channel, f"Disconnecting timedout replica (full sync): {replica.address}")
 
-    def _synced(self) -> None:
-        """Sends REPLCONF ACK right after an AOF fsync, so that WAITAOF need not wait for the periodic ack."""
+    def acknowledge(self) -> None:
         if self._primary_connection is not None:
             self._primary_connection.acknowledge()
 
     # The replication stream
 
-    def _flush_soon(self) -> None:
+    def flush_soon(self) -> None:
         # With cluster-write-acks, replies to writes already wait for the replicas' acks.
-        self._clients.is_stream_due = bool(self._replication.replicas) and not self._write_acks.is_on
+        self._clients.is_stream_due = bool(self._primary_side.replicas) and not self._write_acks.is_on
         self._call_soon(self._bound_flush)
 
     def flush(self) -> None:
@@ -263,14 +260,15 @@ class ReplicaLinks:
             self._replication.ask_for_acks()
         try:
             self._replication.flush_outgoing()
+            if self._replication.unrecorded:
+                self._host.persistence.aof.annotations.take_stream()
         except MemoryError:
             # The backlog now lacks bytes that the offset counts, so replicas would get a wrong stream.
             try:
                 self._host.log("warning", "Out of memory propagating a write. Exiting.")
             finally:
                 self._host.world.abort(1)
-        if self._channels:
-            self._feed_all()
+        self._feed_all()
         self._clients.stream_flushed()
 
     def _feed_all(self) -> None:
@@ -278,7 +276,7 @@ class ReplicaLinks:
         for channel in self._channels.values():
             is_one_behind |= self._feed(channel)
         self._piece, self._piece_offset = b"", -1
-        self._replication.trim_backlog()
+        self._primary_side.trim_backlog()
         if is_one_behind and not self._is_poll_scheduled:
             self._is_poll_scheduled = True
             self._host.world.call_at(self._host.world.now_ms() + POLL_MS, self._poll)
@@ -292,7 +290,7 @@ class ReplicaLinks:
         rest stays in the shared backlog, so slow replicas need no buffers of their own.
         """
         replica, connection, backlog = channel.replica, channel.connection, self._replication.backlog
-        if backlog is None or replica.next_offset is None:
+        if backlog is None or not replica.next_offset:
             return False
         offset = replica.next_offset
         if not backlog.covers(offset):
@@ -334,7 +332,7 @@ class ReplicaLinks:
     def _pending_stream_bytes(self, channel: ReplicaChannel) -> int:
         """Returns a replica's unsent stream bytes (its output buffer in Redis), without any snapshot."""
         replica = channel.replica
-        if self._replication.backlog is None or replica.next_offset is None:
+        if self._replication.backlog is None or not replica.next_offset:
             return 0
         unsent = min(channel.connection.unsent_bytes(), channel.stream_bytes)
         return self._replication.backlog.next_offset - replica.next_offset + unsent
@@ -372,17 +370,18 @@ class ReplicaLinks:
             self._needs_full_sync.remove(channel.replica.name)
             history, offset = "?", -1
         self._sync_sender.is_identified(channel.replica, has_field_expiry=False)
-        answer, reason = replication.answer_psync(channel.replica, history, offset)
+        aof = self._host.persistence.aof
+        answer, reason = self._primary_side.answer_psync(channel.replica, history, offset, aof.backlog)
         if kind == "PSYNC":
             self._host.log("notice", reason)
         session.kind = Kind.REPLICA
         session.refresh()
         had_backlog = replication.backlog is not None
-        replication.attach(channel.replica, self._host.world.now_ms())
+        self._primary_side.attach(channel.replica, self._host.world.now_ms())
         if not had_backlog:
             ids = f"'{replication.id}' and '{replication.id2}'"
             self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
-            self._host.persistence.aof.record_ids()
+            aof.record_ids()
         if isinstance(answer, Continue):
             self._continue(channel, answer, offset if answer.history is None else answer.history.offset + 1)
         else:
@@ -395,13 +394,13 @@ class ReplicaLinks:
         channel.connection.write(answer.line())
         if self._replication.backlog is not None and self._replication.backlog.covers(next_offset):
             channel.replica.next_offset = next_offset
-            self._flush_soon()
+            self.flush_soon()
         else:
             self._host.log(
                 "notice", f"Reading the backlog for replica {channel.replica.address} from the AOF."
             )
             AofSender(
-                self._host, channel, next_offset - 1, self._can_apply, self._drop, self._flush_soon
+                self._host, channel, next_offset - 1, self._can_apply, self._drop, self.flush_soon
             ).start()
 
     def _queue_full_sync(self, channel: ReplicaChannel) -> None:
@@ -440,7 +439,7 @@ class ReplicaLinks:
     def _sync_refusal(self, replica: Replica, history: str, offset: int) -> bytes:
         """Returns an error if this replica cannot be synced now, else b""."""
         replication = self._replication
-        if replication.failover_state != NO_FAILOVER:
+        if self._primary_side.failover_state != NO_FAILOVER:
             return b"NOMASTERLINK Can't SYNC while failing over"
         if replication.is_stale:
             return b"NOMASTERLINK Can't SYNC while not connected with my master"
@@ -483,9 +482,9 @@ class ReplicaLinks:
         main = self._channels.get(channel.replica.main_session_id or 0)
         if main is not None and main.rdb_connection is channel.connection:
             self._sync_sender.rdb_channel_closed(main)
-        if channel.replica not in self._replication.replicas:
+        if channel.replica not in self._primary_side.replicas:
             return
-        self._replication.detach(channel.replica, self._host.world.now_ms())
+        self._primary_side.replicas.remove(channel.replica)
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
         self._sync_sender.remove(channel)
         if not channel.is_dropped:
@@ -499,7 +498,7 @@ class ReplicaLinks:
     def drop_replicas(self) -> None:
         """Disconnects all replicas, so that they reconnect and learn the new replication id."""
         for channel in list(self._channels.values()):
-            if channel.replica in self._replication.replicas:
+            if channel.replica in self._primary_side.replicas:
                 channel.connection.abort()
 
     # REPLCONF
@@ -512,10 +511,9 @@ class ReplicaLinks:
             if option == b"ack":
                 return self._acknowledged(channel, value, argv)
             if option == b"getack":
-                if self._primary_connection is not None:
-                    self._primary_connection.acknowledge()
+                self.acknowledge()
                 return NO_REPLY
-            if option == b"leaving" and channel.replica in self._replication.replicas:
+            if option == b"leaving" and channel.replica in self._primary_side.replicas:
                 channel.replica.is_leaving = True
                 self._host.log("notice", f"Replica {channel.replica.address} is shutting down.")
                 self._write_acks.replica_leaves(channel.replica.node_id, self._host.world.now_ms())
@@ -571,11 +569,11 @@ class ReplicaLinks:
             else None
         )
         offset = _integer(value)
-        if offset is None or not holds(self._replication.replicas, channel.replica):
+        if offset is None or not holds(self._primary_side.replicas, channel.replica):
             return NO_REPLY
         if channel.replica.state == _SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)
-        self._replication.attachments.acknowledge(
+        self._primary_side.acknowledge(
             channel.replica,
             offset,
             channel.connection.last_read_ms,
@@ -597,7 +595,7 @@ class ReplicaLinks:
         channel.replica.state = ONLINE
         channel.replica.ack_ms = self._host.world.now_ms()
         self._host.log("notice", f"Synchronization with replica {channel.replica.address} succeeded")
-        self._flush_soon()
+        self.flush_soon()
 
 
 def _add_capability(replica: Replica, name: bytes) -> None:

@@ -23,20 +23,21 @@ class ShardingCounts:
     def tick(self, now_ms: int) -> None:
         """On a primary, sends the counts if they have changed or a replica may lack them."""
         statistics, replication = self._server.statistics, self._server.replication
-        may_send = replication.primary is None and replication.replicas and not replication.offset_frozen
+        side = self._server.primary_side
+        may_send = replication.primary is None and side.replicas and not replication.offset_frozen
         if not (self._server.options.cluster_unsharded and may_send) or now_ms < self._next_ms:
             return
         counts = statistics.cross_slot_requests, statistics.other_database_requests
-        syncs = replication.full_syncs + replication.partial_syncs
+        syncs = side.full_syncs + side.partial_syncs
         # What is sent before a replica's snapshot starts never reaches that replica.
-        is_online = all(replica.is_online for replica in replication.replicas)
+        is_online = all(replica.is_online for replica in side.replicas)
         if counts != self._sent or (any(counts) and is_online and syncs != self._syncs):
             self._sent, self._syncs, self._next_ms = counts, syncs if is_online else -1, now_ms + INTERVAL_MS
             # Redis and older releases ignore a capability that they do not know.
             replication.feed_control([b"REPLCONF", b"capa", SHARDING_COUNTS + b"%d:%d" % counts])
 
     def promoted(self) -> None:
-        statistics, replication = self._server.statistics, self._server.replication
-        if match := _FORMAT.fullmatch(replication.sharding_counts):
+        statistics, side = self._server.statistics, self._server.replica_side
+        if match := _FORMAT.fullmatch(side.sharding_counts):
             statistics.cross_slot_requests, statistics.other_database_requests = map(int, match.groups())
-        replication.sharding_counts = b""
+        side.sharding_counts = b""

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from starling.cluster.node.replication.sync_receiver import ReceiverHost
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
-from starling.cluster.replication.replication import RETRY_MS
+from starling.cluster.replication.replica_side import RETRY_MS
 
 DOUBLINGS_MAX = 4
 """Few, because a replica cannot see that a cause on the primary or in the network is gone."""

@@ -32,7 +32,7 @@ def gathering_ms(server: Server, waiting: list[Replica]) -> int:
     sync_ms = sum(map(len, server.databases)) // KEYS_PER_MS + server.memory.used_bytes() // BYTES_PER_MS
     members = server.core.members.replicas_of(server.core.me.node_id) if server.core is not None else []
     present = {
-        each.node_id for each in server.replication.replicas if each.state != WAIT_BGSAVE or each in waiting
+        each.node_id for each in server.primary_side.replicas if each.state != WAIT_BGSAVE or each in waiting
     }
     expects_more = any(each.node_id not in present for each in members)
     return min(sync_ms // (10 if expects_more else 50), WAIT_MS_MAX)

@@ -16,7 +16,7 @@ def apply(harness: EngineHarness, *commands: str) -> None:
 
 def replica() -> EngineHarness:
     harness = EngineHarness()
-    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.server.replica_side.replicate_from("127.0.0.1", 7000, 0)
     harness.engine.role_changed()
     return harness
 

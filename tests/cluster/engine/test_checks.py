@@ -177,7 +177,7 @@ def test_a_redirect_inside_multi_fails_the_exec() -> None:
 
 
 def test_a_replica_serves_reads_and_refuses_writes(harness: EngineHarness) -> None:
-    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.server.replica_side.replicate_from("127.0.0.1", 7000, 0)
     harness.engine.role_changed()
     assert harness.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
     assert harness.call("GET", "k") is None
@@ -191,7 +191,7 @@ def test_a_replica_serves_reads_and_refuses_writes(harness: EngineHarness) -> No
 def test_execabort_includes_the_readonly_error(harness: EngineHarness) -> None:
     harness.call("MULTI")
     harness.call("SET", "k", "v")
-    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.server.replica_side.replicate_from("127.0.0.1", 7000, 0)
     assert harness.call("EXEC") == (
         b"EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica."
     )

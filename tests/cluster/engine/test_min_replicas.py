@@ -12,7 +12,7 @@ REFUSED = b"NOREPLICAS Not enough good replicas to write."
 def test_writes_stop_as_soon_as_a_replica_lags_or_leaves(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "min-replicas-to-write", "1", "min-replicas-max-lag", "2")
     replica = Replica(1, "127.0.0.1")
-    harness.replication.attach(replica, harness.clock.now_ms)
+    harness.server.primary_side.attach(replica, harness.clock.now_ms)
     replica.state = ONLINE
     assert [harness.call("SET", "k", "v") for _ in range(2)] == [OK, OK]
     harness.call("MULTI")
@@ -22,5 +22,5 @@ def test_writes_stop_as_soon_as_a_replica_lags_or_leaves(harness: EngineHarness)
     assert harness.call("SET", "k", "v") == REFUSED
     replica.ack_ms += 3000
     assert harness.call("SET", "k", "v") == OK
-    harness.replication.detach(replica, harness.clock.now_ms)
+    harness.server.primary_side.replicas.remove(replica)
     assert harness.call("SET", "k", "v") == REFUSED

@@ -85,7 +85,7 @@ def test_client_unblock_ends_the_wait(harness: EngineHarness) -> None:
 def test_becoming_a_replica_unblocks_and_disconnects_clients(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLPOP", "k", 0)
-    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.server.replica_side.replicate_from("127.0.0.1", 7000, 0)
     harness.engine.role_changed()
     assert waiting.got == [
         b"UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"

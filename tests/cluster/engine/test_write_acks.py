@@ -177,14 +177,14 @@ def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caugh
     replica.node.persistence.rdb.save_in_background()
     cluster.simulation.run_for(200)
     assert writer.send("SET b 2") == b"+OK\r\n"
-    full_syncs = first.node.replication.full_syncs
+    full_syncs = first.node.server.primary_side.full_syncs
     restart(replica)
     core = replica.node.core
     assert core is not None
     assert not core.local_copy.data.state.is_complete
     cluster.until(lambda: core.local_copy.data.state.is_complete, 10_000)
     assert replica.node.server.databases[0].slots[3300][b"b"].value == b"2"
-    assert first.node.replication.full_syncs == full_syncs
+    assert first.node.server.primary_side.full_syncs == full_syncs
     first.crash()
     cluster.until(lambda: not core.me.is_replica, 20_000)
     cluster.simulation.run_for(3000)

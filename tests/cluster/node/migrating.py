@@ -55,7 +55,7 @@ class Migrating:
         def is_settled(host):
             core, node = host.node.core, host.node
             if core.me.is_replica:
-                return core.is_ok and node.replication.link_up
+                return core.is_ok and node.server.replica_side.link_up
             running = {id_of(each) for each in self.cluster.alive()}
             replicas = {peer.node_id for peer in core.members.replicas_of(core.me.node_id)} & running
             needs_agreement = node.write_acks.is_on and core.slot_map.can_be_failed_over()

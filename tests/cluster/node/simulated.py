@@ -24,7 +24,7 @@ def synced_pair(**settings):
     """Returns a cluster of one shard, its primary and its replica."""
     cluster = formed_cluster(2, primaries=1, **settings)
     primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
     return cluster, primary, replica
 
 

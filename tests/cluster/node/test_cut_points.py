@@ -190,7 +190,7 @@ def test_a_full_sync(load):
     shard = written_shard(repl_diskless_load=load)
     host = shard.replica
     images = Images(host)
-    host.node.replication.link.wants_full_sync = True
+    host.node.server.replica_side.link.wants_full_sync = True
     call(host, "CLIENT", "KILL", "TYPE", "master")
     shard.run(2000)
     assert list(assert_same_node_with_data(shard, host, images))

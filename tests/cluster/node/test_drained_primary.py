@@ -41,7 +41,9 @@ def test_a_drained_primary_still_ignores_setslot_node_when_it_has_another_primar
     cluster, (target, source, replica) = with_last_slot()
     assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(source)) == OK
     assert target.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(target)) == OK
-    cluster.until(lambda: source.node.replication.link_up and replica.node.replication.link_up, 60_000)
+    cluster.until(
+        lambda: source.node.server.replica_side.link_up and replica.node.server.replica_side.link_up, 60_000
+    )
     assert replica.call("CLUSTER", "FAILOVER") == OK
     cluster.until(lambda: source.core.me.primary_id == target.core.me.primary_id == id_of(replica), 60_000)
     assert source.call("CLUSTER", "SETSLOT", "5", "NODE", id_of(replica)) == OK
@@ -54,7 +56,7 @@ def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows
     cluster, (target, source, replica) = with_last_slot(
         cluster_node_timeout="1000", appendonly="yes", appendfsync="always"
     )
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
     assert target.call("SET", "own", "kept") == source.call("SET", "{06S}moved", "kept") == OK
     source.node.replication.offset += 1_000_000
     if knows_source:
@@ -71,5 +73,7 @@ def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows
     replica.crash()
     start_all(host for host in cluster.hosts if not host.world.alive)
     cluster.simulation.run_for(1500)
-    cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)) and source.node.replication.link_up, 30_000)
+    cluster.until(
+        lambda: all(map(cluster.is_ok, cluster.hosts)) and source.node.server.replica_side.link_up, 30_000
+    )
     assert [cluster.get("own"), cluster.get("{06S}moved")] == [b"kept", b"kept"]

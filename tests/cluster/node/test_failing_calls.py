@@ -100,9 +100,9 @@ def is_idle(host):
 def is_in_sync(primary, replica):
     ours, theirs = primary.node.replication, replica.node.replication
     return (
-        theirs.link_up
+        replica.node.server.replica_side.link_up
         and theirs.offset == ours.offset
-        and [each.is_online for each in ours.replicas] == [True]
+        and [each.is_online for each in primary.node.server.primary_side.replicas] == [True]
     )
 
 

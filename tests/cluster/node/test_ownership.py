@@ -19,6 +19,7 @@ OWNERS = {
 CYCLES = {
     "Background": "runs the request hooks after each slice",
     "NodeEngineHost": "is needed by the Server, on which all that it calls is built",
+    "Replication": "is needed by the Server, and hands its stream to the replication links",
     "Persistence": "reports saves to the health check, the migrations and the data proof",
     "RdbPersistence": "waits for the AOF rewriter, which uses its snapshots",
     "Transfers": "runs the request hooks, which wait for its replies",
@@ -43,12 +44,7 @@ LOWER_LAYER_HOOKS = {
     "lifecycle/os_service.py": "world.on_fork world.on_listen",
     "migration/atomic/manager.py": "slot_state.on_loaded slot_state.on_migrations_changed",
     "migration/saving.py": "state.on_keys_arrived state.on_save_requested",
-    "persistence/aof.py": "replication.on_rewound",
-    "persistence/aof_backlog.py": "replication.aof_covers replication.aof_idle_start",
-    "persistence/aof_positions.py": "replication.on_unrecorded",
-    "replication/data_check.py": "replication.on_marker",
-    "replication/replicas.py": "engine.on_ack replication.applied_database replication.describe_data "
-    "replication.on_outgoing replication.on_synced",
+    "replication/replicas.py": "engine.on_ack",
     "standalone/routing/port.py": "buffers.tunnel_bytes",
 }
 """The World and the state below the node exist before any part, so one module sets each of their hooks."""

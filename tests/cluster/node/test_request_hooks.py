@@ -47,7 +47,9 @@ def test_no_replica_is_sent_a_write_before_it_reaches_the_primary_s_aof():
 
     def record(call):
         if call == "allocate" and b"value" in node.server.aof_buffer.pending:
-            sent.append(any(each.next_offset > node.replication.offset for each in node.replication.replicas))
+            sent.append(
+                any(each.next_offset > node.replication.offset for each in node.server.primary_side.replicas)
+            )
 
     shard.primary.disk.fault_error = record
     for _ in range(REQUESTS):

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from starling.cluster.replication.replication import CONNECTED
+from starling.cluster.replication.replica_side import CONNECTED
 from starling.protocol.data_state import DataEvent
 from starling.protocol.history import Offer
 from starling.protocol.keyslot import key_slot
@@ -65,13 +65,13 @@ def test_the_log_prefix_shows_the_replica_role(single: SingleNode) -> None:
 
 def test_the_link_counts_as_down_while_data_loaded_from_disk_is_behind() -> None:
     node = SingleNode().node
-    node.replication.replicate_from("10.0.0.2", 7000, 0)
-    node.replication.resume(Offer(Position("a" * 40, 500), 500), 0, 0, as_replica=True)
-    node.replication.link.state = CONNECTED
-    node.replication.partial_sync_accepted(501)
-    assert node.replication.info_fields(0)["master_link_status"] == "down"
+    node.server.replica_side.replicate_from("10.0.0.2", 7000, 0)
+    node.replication.resume(Offer(Position("a" * 40, 500), 500), 0, as_replica=True)
+    node.server.replica_side.link.state = CONNECTED
+    node.server.replica_side.catch_up_to(501)
+    assert node.server.replica_side.info_fields(0)["master_link_status"] == "down"
     node.replication.data.apply(DataEvent.CATCH_UP)
-    assert node.replication.info_fields(0)["master_link_status"] == "up"
+    assert node.server.replica_side.info_fields(0)["master_link_status"] == "up"
 
 
 def test_a_failed_startup_leaves_no_port_open() -> None:
@@ -91,7 +91,7 @@ def test_a_changed_address_is_announced_at_once() -> None:
     assert first.call("CONFIG", "SET", "port", "7100") == b"OK"
     cluster.until(lambda: b" 10.0.0.1:7100@17000 " in nodes(third), 500)
     cluster.until(lambda: replica.node.replication.primary == ("10.0.0.1", 7100), 500)
-    cluster.until(lambda: replica.node.replication.link_up, 5000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 5000)
     args = (
         "cluster-announce-ip",
         "10.1.1.1",

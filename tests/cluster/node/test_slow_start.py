@@ -37,6 +37,6 @@ def test_the_cluster_logic_waits_until_the_data_is_loaded(monkeypatch, appendonl
     assert not node.core.members.failing
 
     node.persistence.loading._schedule_slice()
-    cluster.until(lambda: node.is_loaded and node.replication.link_up and cluster.agree(), 10_000)
+    cluster.until(lambda: node.is_loaded and node.server.replica_side.link_up and cluster.agree(), 10_000)
     assert host.call("DBSIZE") == len(KEYS)
     assert all(not each.node.core.members.failing for each in cluster.hosts)

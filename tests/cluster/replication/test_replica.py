@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from starling.cluster.replication.primary_side import PrimarySide
 from starling.cluster.replication.replica import (
     AckDue,
     Apply,
@@ -21,6 +22,7 @@ from starling.cluster.replication.replica import (
     SnapshotEnds,
     Write,
 )
+from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.hot_path import IS_COMPILED
@@ -43,12 +45,18 @@ class Link:
         self.options = ServerOptions()
         for name, value in options.items():
             self.options.set(name.replace("_", "-"), [str(value)])
-        self.replication = Replication(self.options, random.Random(5))
-        self.replication.replicate_from("10.0.0.1", 6379, 900)
-        self.machine = PrimaryLink(self.replication, self.options, 950)
+        self.replication = Replication(self.options, random.Random(5), Mock())
+        self.side = ReplicaSide(self.replication, self.options)
+        self.side.replicate_from("10.0.0.1", 6379, 900)
+        self.open(950)
         self.effects: list[Effect] = []
         self.machine.connected(1000)
         self.take()
+
+    def open(self, now_ms: int) -> None:
+        primary_side = PrimarySide(self.replication, self.options)
+        caller = Mock(member_login=list, describe_data=bytes)
+        self.machine = PrimaryLink(self.replication, primary_side, self.side, self.options, caller, now_ms)
 
     def take(self) -> list[Effect]:
         new = self.machine.take_effects()
@@ -82,12 +90,12 @@ def test_the_error_of_repeated_full_syncs_stays_until_one_succeeds() -> None:
     link, shown = Link(), []
     for _ in range(3):
         link.receive(b"+PONG\r\n+OK\r\n+OK\r\n")
-        shown.append(link.replication.link.error.partition(":")[0])
+        shown.append(link.side.link.error.partition(":")[0])
         link.machine.closed(1000, "")
-        link.machine = PrimaryLink(link.replication, link.options, 1000)
+        link.open(1000)
         link.machine.connected(1000)
     assert shown == ["", "", "The last 2 full syncs failed"]
-    assert not link.online().replication.link.error
+    assert not link.online().side.link.error
 
 
 def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
@@ -105,7 +113,7 @@ def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
     own = link.replication.id.encode()
     link.receive(b"+OK\r\n+OK\r\n")
     assert link.written()[3:] == [encode_command([b"PSYNC", own, b"1"])]
-    assert link.replication.link_state == "handshake"
+    assert link.side.link_state == "handshake"
 
 
 def test_the_handshake_sends_the_configured_credentials_and_address() -> None:
@@ -143,17 +151,17 @@ def test_a_full_sync_of_known_length() -> None:
     assert [SnapshotBegins(6, False), SnapshotChunk(b"abc")] == [
         each for each in effects if not isinstance(each, Log)
     ]
-    assert link.replication.info_fields(1000)["master_sync_left_bytes"] == 3
+    assert link.side.info_fields(1000)["master_sync_left_bytes"] == 3
     effects = link.receive(b"def" + SET)
     assert [SnapshotChunk(b"def"), SnapshotEnds()] == [each for each in effects if not isinstance(each, Log)]
-    assert link.replication.link_state == "sync"
+    assert link.side.link_state == "sync"
     link.machine.loaded(2000)
     effects = link.take()
     assert DropReplicas() in effects
     assert only(effects, Write) == [Write(encode_command([b"REPLCONF", b"ACK", b"100"]))]
     assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
     assert (link.replication.id, link.replication.offset) == (HISTORY, 100 + len(SET))
-    assert link.replication.link_up
+    assert link.side.link_up
 
 
 def test_a_full_sync_that_ends_with_an_eof_marker() -> None:
@@ -170,8 +178,8 @@ def test_a_reconnect_uses_a_partial_resync() -> None:
     link.receive(SET)
     link.machine.closed(3000, "reset")
     assert "Caching the disconnected master state." in only(link.take(), Log)[-1].text
-    assert link.replication.link.down_since_ms == 3000
-    link.machine = PrimaryLink(link.replication, link.options, 4000)
+    assert link.side.link.down_since_ms == 3000
+    link.open(4000)
     link.machine.connected(4000)
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n", 4000)
     psync = encode_command([b"PSYNC", HISTORY.encode(), b"%d" % (101 + len(SET))])
@@ -185,7 +193,7 @@ def test_a_reconnect_uses_a_partial_resync() -> None:
 
 def test_a_new_replication_id_disconnects_our_own_replicas() -> None:
     link = Link().online()
-    link.machine = PrimaryLink(link.replication, link.options, 4000)
+    link.open(4000)
     link.machine.connected(4000)
     effects = link.receive(b"+PONG\r\n+OK\r\n+OK\r\n+CONTINUE %b\r\n" % OTHER.encode(), 4000)
     assert only(effects, DropReplicas) == [DropReplicas()]

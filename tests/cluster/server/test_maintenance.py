@@ -106,7 +106,7 @@ def test_a_source_reports_the_move_that_makes_it_a_replica_of_the_target():
 def test_a_failover_is_not_reported(how):
     cluster = formed(5)
     primary, replica = cluster.hosts[0], cluster.hosts[3]
-    cluster.until(lambda: replica.node.replication.link_up, 30_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 30_000)
     clients = [Subscriber(cluster, host) for host in cluster.hosts]
     if how == "crash":
         primary.crash()
@@ -120,7 +120,7 @@ def test_a_failover_is_not_reported(how):
 def test_a_delayed_push_does_not_name_a_replica_that_was_promoted_meanwhile():
     cluster = formed(4)
     target, source, _, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 30_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 30_000)
     client = Subscriber(cluster, source)
     for slot in (6000, 6001):
         move_empty_slot(source, target, slot)

@@ -22,16 +22,16 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: 
     assert Overhead(local.server).backlog == Overhead(local.server).replicas == 0
     behind, ahead = (Replica(number, "", unsent_bytes=lambda: 100) for number in (1, 2))
     for replica in (behind, ahead):
-        replication.attach(replica, NOW_MS)
+        local.server.primary_side.attach(replica, NOW_MS)
         replica.state, replica.next_offset = ONLINE, replication.offset + 1
     for _ in range(4):
-        replication.feed_verbatim(b"x" * 10_000)
+        replication.feed_verbatim(b"x" * 10_000, has_replicas=True)
         replication.flush_outgoing()
     found = Overhead(local.server)
     assert (found.backlog, found.replicas) == (SIZE_BYTES, 40_000 - SIZE_BYTES + 100)
     assert local.server.waiting_bytes() == found.replicas + found.replicas // BLOCK_OVERHEAD_SHARE
     behind.next_offset = ahead.next_offset = replication.offset + 1
-    replication.trim_backlog()
+    local.server.primary_side.trim_backlog()
     assert Overhead(local.server).replicas == 100
 
 

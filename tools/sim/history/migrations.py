@@ -180,7 +180,7 @@ def unfinished(state: RunState) -> str:
     for host in members:
         for record in host.core.slot_map.migrations.values():
             # A replica whose primary is lost for good cannot learn more.
-            if not host.core.me.is_replica or host.node.replication.link_up:
+            if not host.core.me.is_replica or host.node.server.replica_side.link_up:
                 return f"{host.host} stays in phase {record.phase}"
     for slot in state.slots:
         owners = [host.host for host in members if slotset.contains(host.core.me.owned, slot)]
@@ -195,7 +195,7 @@ def stray_keys(state: RunState) -> str:
     """
     for host in state.members():
         core, database = host.core, host.node.server.databases[0]
-        if core.me.is_replica and not host.node.replication.link_up:
+        if core.me.is_replica and not host.node.server.replica_side.link_up:
             continue
         owned = (core.members.my_primary() or core.me).owned
         counts = {slot: database.slot_count(slot) for slot in state.slots}

@@ -78,7 +78,9 @@ class Outage:
         others = {host.node_id for host in state.members() if host not in hosts}
         for primary in state.primaries():
             core = primary.core
-            copies = {host.node_id for host in state.replicas_of(primary) if host.node.replication.link_up}
+            copies = {
+                host.node_id for host in state.replicas_of(primary) if host.node.server.replica_side.link_up
+            }
             if self._cluster.write_acks:
                 copies &= {*(core.agreed_in_sync or ())}
             if not (

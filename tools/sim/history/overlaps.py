@@ -77,7 +77,7 @@ class Overlap:
             replication = victim.node.replication
             if not is_successor and replication.id != replication_id:
                 return  # It was replaced and elected again, while the others were away.
-            linked = {replica.node_id for replica in replication.replicas}
+            linked = {replica.node_id for replica in victim.node.server.primary_side.replicas}
             if victim.node.server.slot_state.write_offset and not linked >= {it.node_id for it in held_up}:
                 return  # A new primary continues a migration without its predecessor, which may be dead.
             awaited = [host for host in held_up if host.node_id in core.local_copy.last_in_sync]

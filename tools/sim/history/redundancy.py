@@ -67,7 +67,8 @@ def _has_synced(replica: Machine) -> bool:
 
 def _is_linked(replica: Machine, primary: Machine) -> bool:
     ours, theirs = replica.node.replication, primary.node.replication
-    return replica.core.me.primary_id == primary.node_id and ours.link_up and ours.id == theirs.id
+    is_up = replica.node.server.replica_side.link_up
+    return replica.core.me.primary_id == primary.node_id and is_up and ours.id == theirs.id
 
 
 def _is_streaming(replica: Machine, primary: Machine) -> bool:

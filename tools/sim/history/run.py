@@ -170,7 +170,7 @@ class _RunByHand(Run[RunState]):
                 return f"{host.host} lists a member of another cluster"
             if not core.is_ok:
                 return f"cluster_state:fail at {host.host}"
-            if core.me.primary_id in ids and not host.node.replication.link_up:
+            if core.me.primary_id in ids and not host.node.server.replica_side.link_up:
                 return f"master_link_status:down at {host.host}"
             if core.me.owned and host.node.server.lacks_in_sync_replicas:
                 return f"too few replicas in sync at {host.host}"

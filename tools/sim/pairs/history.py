@@ -169,7 +169,7 @@ class History:
                 return f"{host.host} is down, or has cluster_state:fail"
             if server.health or server.scripting.is_suspended:
                 return f"{host.host} is sick: {server.sickness}"
-            if not (core.me.owned or host.node.replication.link_up):
+            if not (core.me.owned or host.node.server.replica_side.link_up):
                 return f"{host.host} does not replicate"
             in_sync = len(core.agreed_in_sync or ())
             if core.me.owned and self._cluster.write_acks and in_sync < self._plan.replicas:

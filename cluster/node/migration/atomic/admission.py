@@ -29,7 +29,7 @@ def check_writable(server: Server) -> None:
     required = options.min_replicas_to_write if options.min_replicas_max_lag else 0
     if (
         server.lacks_in_sync_replicas
-        or server.replication.good_replicas(server.clock.monotonic_ms()) < required
+        or server.primary_side.good_replicas(server.clock.monotonic_ms()) < required
     ):
         directive = "cluster-write-acks" if server.lacks_in_sync_replicas else "min-replicas-to-write"
         raise CommandRefused(f"NOREPLICAS The target does not have enough good replicas for {directive}")

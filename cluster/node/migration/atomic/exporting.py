@@ -148,7 +148,7 @@ class ExportJob(Job):
         # The token proves membership, so from here on no change of the ACL users interrupts the move.
         connection.session.restricted_user = self._server.users.member.user
         connection.session.refresh()
-        self._server.replication.migration_buffers.add(self._buffered_bytes)
+        self._server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._heard_ms = self._sent_ms = self._world.now_ms()
         self._enter(TaskState.SNAPSHOT)
         self._answer_caller("")
@@ -407,7 +407,7 @@ class ExportJob(Job):
         self._send_next()
 
     def _release(self, reason: str) -> None:
-        self._server.replication.migration_buffers.discard(self._buffered_bytes)
+        self._server.primary_side.migration_buffers.discard(self._buffered_bytes)
         self._writes.clear()
         self._frames.clear()
         if self._child is not None:

@@ -136,7 +136,7 @@ class ImportJob(Job):
         task = self.task
         self._execute(StartImport(task.id, task.slots, task.source_id))
         self._enter(TaskState.SNAPSHOT)
-        self._server.replication.migration_buffers.add(self._buffered_bytes)
+        self._server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._listener.job_started(self)
         self._hooks.after_requests()  # This hides the slots here and, through the stream, on the replicas.
         database = self._server.databases[0]
@@ -254,7 +254,7 @@ class ImportJob(Job):
             flags = [handshake.SAVING] if self._save_id else []
             source = self._core.members.get(self.task.source_id)
             if source is not None and source.supports(Capability.SAVED_IMPORTS):  # Older ones take no flags.
-                flags += [handshake.BUFFER, b"%d" % server.replication.sync_buffer_limit_bytes]
+                flags += [handshake.BUFFER, b"%d" % server.replica_side.sync_buffer_limit_bytes]
             self._link.send(handshake.ACK, self.task.id.encode(), *counts, *flags)
 
     def _pass_checkpoint(self) -> None:
@@ -269,7 +269,7 @@ class ImportJob(Job):
                 self.wake()
 
     def _release(self, reason: str) -> None:
-        self._server.replication.migration_buffers.discard(self._buffered_bytes)
+        self._server.primary_side.migration_buffers.discard(self._buffered_bytes)
         self._frames.clear()
         self._early_writes.clear()
         if self._link is not None and reason and self._is_accepted:

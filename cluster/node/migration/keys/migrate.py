@@ -480,7 +480,7 @@ class Transfers:
         self._cached: list[TargetConnection] = []
         self._timer: Timer | None = None
         self._wakes_ms = 0
-        host.replication.migration_buffers.add(self._buffered_bytes)
+        host.server.primary_side.migration_buffers.add(self._buffered_bytes)
 
     def _buffered_bytes(self) -> int:
         return sum([each.buffered_bytes() for each in self.running])

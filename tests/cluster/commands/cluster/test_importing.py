@@ -39,9 +39,9 @@ def test_clients_cannot_write_until_the_import_ends(local):
 
 def test_enough_good_replicas_do_not_let_clients_write(local):
     replica = Replica(99, "127.0.0.1")
-    local.replication.attach(replica, local.now_ms)
+    local.server.primary_side.attach(replica, local.now_ms)
     replica.state = ONLINE
-    local.replication.attachments.acknowledge(replica, 0, local.now_ms)
+    local.server.primary_side.acknowledge(replica, 0, local.now_ms)
     assert local.call("CONFIG", "SET", "min-replicas-to-write", 1) == b"OK"
     for _ in range(2):  # Only a command that has been seen takes the fast path.
         assert local.call("SET", "a", 1).startswith(b"READONLY")

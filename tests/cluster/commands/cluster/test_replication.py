@@ -26,14 +26,14 @@ class RecordingNode(Local):
     def _replicate_from(self, primary: tuple[str, int] | None) -> None:
         self.primaries.append(primary)
         if primary is None:
-            self.replication.promote(self.now_ms)
+            self.server.replica_side.promote()
         else:
-            self.replication.replicate_from(*primary, self.now_ms)
+            self.server.replica_side.replicate_from(*primary, self.now_ms)
 
 
 def with_replica(local: Local, *, ack_offset: int = 0) -> Replica:
     replica = Replica(99, "10.0.0.2", port=6380)
-    local.replication.attach(replica, local.now_ms)
+    local.server.primary_side.attach(replica, local.now_ms)
     replica.state, replica.ack_offset = ONLINE, ack_offset
     return replica
 
@@ -73,7 +73,7 @@ def test_role_of_a_replica_reports_the_link_state() -> None:
     local = RecordingNode()
     local.call("REPLICAOF", "10.0.0.1", "6379")
     assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"connect", -1]
-    local.replication.link.state = "connected"
+    local.server.replica_side.link.state = "connected"
     local.replication.adopt("a" * 40, 7)
     assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"sync", -1]
     local.replication.data.apply(DataEvent.CATCH_UP)
@@ -110,9 +110,9 @@ def test_wait_waits_for_the_acknowledgement(local: Local) -> None:
     local.session.write_offset = 10
     assert local.call("WAIT", "1", "0") is LATER
     assert take_stream(local.replication) == encode_command([b"REPLCONF", b"GETACK", b"*"])
-    local.replication.attachments.acknowledge(replica, 9, local.now_ms)
+    local.server.primary_side.acknowledge(replica, 9, local.now_ms)
     assert replies == []
-    local.replication.attachments.acknowledge(replica, 10, local.now_ms)
+    local.server.primary_side.acknowledge(replica, 10, local.now_ms)
     assert replies == [1]
     assert local.session.waiting is None
 
@@ -131,8 +131,8 @@ def test_wait_ends_at_its_timeout(local: Local) -> None:
 def test_wait_is_cancelled_when_the_client_disconnects(local: Local) -> None:
     local.call("WAIT", "1", "0")
     local.engine.close(local.session)
-    local.replication.tick(local.now_ms)
-    assert local.replication.attachments.waiters == []
+    local.server.primary_side.tick(local.now_ms)
+    assert local.server.primary_side.waiters == []
 
 
 def test_wait_does_not_wait_in_a_transaction(local: Local) -> None:
@@ -206,10 +206,10 @@ def test_failover_rejects_invalid_requests(args: str, error: str) -> None:
 def test_failover_refuses_wrong_targets(args: str, error: str, local: Local) -> None:
     with_replica(local)
     assert local.call("FAILOVER", *args.split()) == ErrorReply(b"ERR " + error.encode())
-    local.replication.replicas[0].state = "send_bulk"
+    local.server.primary_side.replicas[0].state = "send_bulk"
     target = ErrorReply(b"ERR FAILOVER target replica is not online.")
     assert local.call("FAILOVER", "TIMEOUT", 5, "TO", "10.0.0.2", 6380) == target
-    local.replication.failover_state = "waiting-for-sync"
+    local.server.primary_side.failover_state = "waiting-for-sync"
     assert local.call("FAILOVER") == ErrorReply(b"ERR FAILOVER already in progress.")
     refused = ErrorReply(b"ERR REPLICAOF not allowed while failing over.")
     assert local.call("REPLICAOF", "h", 1) == refused

@@ -21,7 +21,7 @@ def payload(command: str, rdb_format: str, size: int = 16378) -> bytes:
 @pytest.mark.parametrize("ttl_ms", [0, 5000])
 @pytest.mark.parametrize(("source", "reader"), [("redis-8.8", "redis-7.0"), ("redis-7.0", "valkey-9")])
 def test_a_stream_is_propagated_with_the_backlens_of_the_replica(source, reader, ttl_ms, local):
-    local.replication.replicas.append(Replica(1, "127.0.0.1", rdb_version=versions.BY_NAME[reader]))
+    local.server.primary_side.replicas.append(Replica(1, "127.0.0.1", rdb_version=versions.BY_NAME[reader]))
     assert local.call("RESTORE", "k", ttl_ms, payload("XADD k 1 f", source)) == b"OK"
     assert local.written[-1][3] == payload("XADD k 1 f", reader)
 
@@ -38,6 +38,6 @@ def test_a_damaged_stream_that_another_node_holds_is_repaired():
 @pytest.mark.parametrize("has_replica", [False, True])
 def test_a_newer_payload_is_propagated_in_the_format_of_redis_7_0(command, source, has_replica, local):
     if has_replica:
-        local.replication.replicas.append(Replica(1, "127.0.0.1"))
+        local.server.primary_side.replicas.append(Replica(1, "127.0.0.1"))
     assert local.call("RESTORE", "k", 0, payload(command, source, 5)) == b"OK"
     assert local.written[-1][3] == payload(command, "redis-7.0", 5)

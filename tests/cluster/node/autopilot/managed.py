@@ -24,7 +24,9 @@ class Managed(Cluster):
         self.form(3)
         for _ in range(spares):
             self.hosts[0].call("CLUSTER", "MEET", self.add_host().host, str(PORT))
-        self.until(lambda: all(len(host.node.replication.replicas) for host in self.hosts[:3]), 10_000)
+        self.until(
+            lambda: all(len(host.node.server.primary_side.replicas) for host in self.hosts[:3]), 10_000
+        )
         self.run(1000)
         for key in KEYS:
             self.set(key, key)

@@ -199,7 +199,7 @@ def test_a_spare_is_not_ready_while_a_shard_needs_it():
 
     cluster.until(is_ready, 10_000)
     assert spare.node.core.me.is_replica
-    assert spare.node.replication.link_up
+    assert spare.node.server.replica_side.link_up
 
 
 @pytest.mark.parametrize("hostname", ["pod-3", ""])

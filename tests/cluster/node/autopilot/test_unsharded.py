@@ -87,7 +87,7 @@ def test_the_voters_do_not_change_until_a_majority_has_the_autopilots_record(mon
             )
         cluster.run(1100)
         assert spare.call("CLUSTER", "REPLICATE", id_of(cluster.primary)) == b"OK"
-        cluster.until(lambda: spare.node.replication.link_up, 3000)
+        cluster.until(lambda: spare.node.server.replica_side.link_up, 3000)
         cluster.run(500)
         assert spare not in cluster.voters()
     cluster.until(lambda: spare in cluster.voters(), 3000)

@@ -140,7 +140,7 @@ def test_a_running_cluster_names_the_receiver_of_every_answer():
     cluster = formed_cluster(
         6, primaries=3, cluster_node_timeout="1000", cluster_secret=SECRET[0], cluster_write_acks="1"
     )
-    cluster.until(lambda: all(host.node.replication.link_up for host in cluster.hosts[3:]), 20_000)
+    cluster.until(lambda: all(host.node.server.replica_side.link_up for host in cluster.hosts[3:]), 20_000)
     named, unnamed = set(), set()
     for host in cluster.hosts:
         assert host.call("CONFIG", "SET", "cluster-shards", "3") == b"OK"

@@ -75,7 +75,7 @@ class Translated(Seeded):
         return self.is_whole() and all(
             not core(host).members.failing
             and all(core(host).peers[node_id].host == address for node_id, address in addresses.items())
-            and (host.node.replication.link_up or not core(host).me.is_replica)
+            and (host.node.server.replica_side.link_up or not core(host).me.is_replica)
             for host in self.hosts
         )
 

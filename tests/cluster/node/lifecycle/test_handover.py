@@ -24,7 +24,7 @@ def formed(replicas: int = 1, **settings: str) -> tuple[Cluster, list[SimHost]]:
 
 
 def count_online(host: SimHost) -> int:
-    return sum(replica.is_online for replica in host.node.replication.replicas)
+    return sum(replica.is_online for replica in host.node.server.primary_side.replicas)
 
 
 def sigterm(host: SimHost) -> None:
@@ -49,7 +49,7 @@ def test_the_replica_has_all_writes_and_paused_clients_are_redirected_to_it() ->
     cluster.until(lambda: not first.world.alive, 1000)
     assert first.world.exit_code == 0
     first.start()
-    cluster.until(lambda: first.node.replication.link_up, 10_000)
+    cluster.until(lambda: first.node.server.replica_side.link_up, 10_000)
     assert owns_slots(successor)
     assert not owns_slots(first)
 
@@ -58,8 +58,8 @@ def test_an_unresponsive_replica_is_skipped() -> None:
     cluster, (first, silent, other) = formed(replicas=2)
     # If two replicas have the same offset, the one with the newer ack is asked first.
     silent.call("PING")
-    cluster.until(lambda: first.node.replication.replicas[0].ack_ms != 0, 2000)
-    newest = max(first.node.replication.replicas, key=lambda each: each.ack_ms)
+    cluster.until(lambda: first.node.server.primary_side.replicas[0].ack_ms != 0, 2000)
+    newest = max(first.node.server.primary_side.replicas, key=lambda each: each.ack_ms)
     if newest.host == other.host:
         silent, other = other, silent
     silent.world.pause()
@@ -106,8 +106,8 @@ def test_the_handover_waits_for_a_replica_in_full_sync() -> None:
     for number in range(50):
         first.call("SET", f"{{{KEY}}}{number}", os.urandom(100_000))
     replica.start()
-    cluster.until(lambda: bool(first.node.replication.replicas), 5000)
-    assert not first.node.replication.replicas[0].is_online
+    cluster.until(lambda: bool(first.node.server.primary_side.replicas), 5000)
+    assert not first.node.server.primary_side.replicas[0].is_online
     sigterm(first)
     cluster.until(lambda: not first.world.alive, 5000)
     assert owns_slots(replica)
@@ -180,7 +180,7 @@ def test_no_write_is_accepted_so_late_that_a_replica_has_no_time_for_it(replica_
 def test_a_node_whose_final_save_fails_after_the_hand_over_can_be_elected_again():
     cluster, (first, successor) = formed()
     first.node.shutdown(save=True, now=False, force=False, failover=True)
-    cluster.until(lambda: first.node.replication.link_up, 1000)
+    cluster.until(lambda: first.node.server.replica_side.link_up, 1000)
     cluster.simulation.run_for(300)
     first.disk.fault = "full"
     cluster.until(lambda: not first.node.shutdown_manager.is_waiting, 1000)

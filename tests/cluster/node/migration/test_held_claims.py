@@ -35,7 +35,7 @@ def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down(is
         6, primaries=3, cluster_node_timeout="3000", repl_diskless_sync_delay="0", appendonly="yes"
     )
     source, target, other, successor = cluster.hosts[:4]
-    cluster.until(lambda: successor.node.replication.link_up, 10_000)
+    cluster.until(lambda: successor.node.server.replica_side.link_up, 10_000)
     stored = (key for key in map(str, count()) if source.call("SET", key, "value") == OK)
     keys = [next(stored) for _ in range(SLOTS)]
     for key in keys:

@@ -32,7 +32,7 @@ def texts() -> list[str]:
     cluster.ask("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
     servers = [host.node.server for host in cluster.hosts]
-    cluster.until(lambda: any(each.is_online for each in servers[0].replication.replicas), 10_000)
+    cluster.until(lambda: any(each.is_online for each in servers[0].primary_side.replicas), 10_000)
     servers.append(coordinator_of(stable_cluster(3)).node.server)
     servers.append(Unsharded().primary.node.server)
     return [b"".join(exposition(server)).decode() for server in servers]

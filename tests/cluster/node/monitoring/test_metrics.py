@@ -66,7 +66,7 @@ def test_client_controlled_label_values_are_escaped(single: SingleNode, raw: Raw
 def test_primary_and_replica_export_their_replication_state() -> None:
     cluster = formed_cluster(2, primaries=1)
     primary, replica = (host.node.server for host in cluster.hosts)
-    cluster.until(lambda: primary.replication.replicas != [] and replica.replication.link_up, 10_000)
+    cluster.until(lambda: primary.primary_side.replicas != [] and replica.replica_side.link_up, 10_000)
     cluster.simulation.run_for(2000)
     labels = {"master_host": "10.0.0.1", "master_port": "7000"}
     assert scrape(replica)[key("redis_master_link_up", **labels)] == 1

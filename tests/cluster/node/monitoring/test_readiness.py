@@ -38,9 +38,9 @@ def test_a_synced_replica_stays_ready_when_its_primary_dies() -> None:
     primary, replica = cluster.hosts
     server = replica.node.server
     cluster.until(lambda: not why_not_ready(server), 10_000)
-    assert server.replication.link_up
+    assert server.replica_side.link_up
     primary.crash()
-    cluster.until(lambda: not server.replication.link_up, 10_000)
+    cluster.until(lambda: not server.replica_side.link_up, 10_000)
     assert not cluster.simulation.run_until(lambda: bool(why_not_ready(server)), 20_000)
     restart(replica)
     server = replica.node.server
@@ -55,7 +55,7 @@ def test_a_replica_that_cannot_sync_with_a_live_primary_is_not_ready() -> None:
     cluster.until(lambda: not why_not_ready(server), 10_000)
     primary.call("CONFIG", "SET", "requirepass", "new")
     replica.node.replicas.stop()
-    server.replication.replicate_from("10.0.0.1", 7000, server.clock.now_ms)
+    server.replica_side.replicate_from("10.0.0.1", 7000, server.clock.now_ms)
     cluster.until(lambda: bool(why_not_ready(server)), 10_000)
     assert why_not_ready(server) == NOT_IN_SYNC
 
@@ -64,10 +64,10 @@ def test_a_standalone_replica_is_ready_once_it_has_caught_up(single: SingleNode)
     replication = single.node.server.replication
     single.node.replicate_from((HOST, 7001))
     assert why_not_ready(single.node.server) == NOT_IN_SYNC
-    replication.link.state = "sync"
+    single.node.server.replica_side.link.state = "sync"
     assert why_not_ready(single.node.server) == IN_FULL_SYNC
-    replication.link.state = "connected"
-    replication.resume(Offer(Position("a" * 40, 5), 5), 0, 0, as_replica=True)
+    single.node.server.replica_side.link.state = "connected"
+    replication.resume(Offer(Position("a" * 40, 5), 5), 0, as_replica=True)
     assert why_not_ready(single.node.server) == NOT_IN_SYNC
     replication.data.apply(DataEvent.CATCH_UP)
     assert why_not_ready(single.node.server) == ""

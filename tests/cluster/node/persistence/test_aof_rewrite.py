@@ -126,7 +126,8 @@ def test_a_replicas_aof_contains_the_full_sync_and_the_stream() -> None:
     one.call("SET", "copied", "1")
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
     cluster.until(
-        lambda: two.node.replication.link_up and not two.node.persistence.aof_rewriter.is_running, 20_000
+        lambda: two.node.server.replica_side.link_up and not two.node.persistence.aof_rewriter.is_running,
+        20_000,
     )
     client = cluster.client(one.host)
     for args in (("MULTI",), ("SET", "a", "1"), ("SET", "b", "2"), ("EXEC",)):

@@ -216,6 +216,6 @@ def test_a_replica_changes_its_kind_of_file_without_a_full_sync():
         if not replica.node.options.appendonly:
             replica.call("SAVE")
         restart(replica, appendonly=appendonly)
-        cluster.until(lambda: replica.node.replication.link_up, 10_000)
+        cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
     assert info_fields(primary.call("INFO", "stats"))["sync_full"] == "1"
     assert replica.node.server.databases[0].string(b"a") == b"4"

@@ -131,7 +131,7 @@ def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
     cluster, (one, two) = standalone(2, seed=3)
     assert two.call("CONFIG", "SET", "save", "3600 1000") == b"OK"
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
-    cluster.until(lambda: two.node.replication.link_up, 20_000)
+    cluster.until(lambda: two.node.server.replica_side.link_up, 20_000)
     client = cluster.client(one.host)
     for args in (("SET", "old", "1"), ("MULTI",), ("FLUSHALL",), ("SET", "new", "1"), ("EXEC",)):
         client.call(*args)

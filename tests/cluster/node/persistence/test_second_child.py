@@ -14,7 +14,7 @@ def test_a_full_sync_waits_for_a_rewrite(free_bytes, waits):
     primary.disk.rewrite_ms = 3000
     primary.call("BGREWRITEAOF")
     replica.call("REPLICAOF", primary.host, "7000")
-    cluster.until(lambda: replica.node.replication.link_up, 5000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 5000)
     assert logged(primary, "AOF rewrite terminated") == waits
 
 

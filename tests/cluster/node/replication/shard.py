@@ -39,7 +39,7 @@ class Shard(Cluster):
     def _is_settled(self, host):
         node = host.node
         if node.core.me.is_replica:
-            return node.core.is_ok and node.replication.link_up and not node.replication.is_stale
+            return node.core.is_ok and node.server.replica_side.link_up and not node.replication.is_stale
         return node.core.is_ok and not node.server.lacks_in_sync_replicas
 
     def write(self, count=3):

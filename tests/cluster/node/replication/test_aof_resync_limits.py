@@ -48,7 +48,7 @@ def test_a_replicas_own_changes_need_a_full_sync(settings, restarts):
         replica.start()
     replica.call("REPLICAOF", "NO", "ONE")
     replicate(cluster, replica, primary)
-    assert primary.node.replication.full_syncs == 2
+    assert primary.node.server.primary_side.full_syncs == 2
     assert replica.call("GET", "k") == b"1"
 
 
@@ -222,7 +222,7 @@ def test_one_full_sync_settles_an_unpropagated_change(is_release_1_0):
     for _ in range(3):
         primary.call("INCR", "n")
         restart_under(cluster, replica, primary)
-    assert primary.node.replication.full_syncs == 2
+    assert primary.node.server.primary_side.full_syncs == 2
     assert replica.call("DEBUG", "DIGEST") == primary.call("DEBUG", "DIGEST")
 
 
@@ -238,7 +238,7 @@ def test_a_primarys_restart_brings_its_unpropagated_change_once():
         primary.crash()
         primary.start()
         cluster.run(3000)
-        assert (primary.node.replication.full_syncs, replica.call("DBSIZE")) == (full_syncs, 2)
+        assert (primary.node.server.primary_side.full_syncs, replica.call("DBSIZE")) == (full_syncs, 2)
 
 
 def test_a_writable_replica_reconnects_by_a_partial_resync():
@@ -261,7 +261,7 @@ def test_a_primary_without_tokens_cannot_continue_a_changed_aof(monkeypatch):
     monkeypatch.setattr(type(primary.node.persistence.data_set), "_starts_as_replica", lambda _: True)
     restart_under(cluster, replica, primary)
     cluster.run(2000)
-    assert (primary.node.replication.partial_syncs, replica.call("DBSIZE")) == (1, 0)
+    assert (primary.node.server.primary_side.partial_syncs, replica.call("DBSIZE")) == (1, 0)
 
 
 def test_a_failed_reload_needs_a_full_sync():
@@ -288,7 +288,7 @@ def test_resetting_the_statistics_hides_no_replay_error(monkeypatch):
 
     monkeypatch.setattr(type(replica.node.persistence.data_set), "_load_aof", load_with_error)
     restart_under(cluster, replica, primary)
-    assert primary.node.replication.full_syncs == 2
+    assert primary.node.server.primary_side.full_syncs == 2
 
 
 def test_a_released_file_makes_way_during_the_next_rewrite():

@@ -37,7 +37,7 @@ def test_held_writes_survive_the_loss_of_the_primary(fault):
         "partition": lambda: cluster.isolate(one),
         "shutdown": lambda: one.node.shutdown(save=False, now=False, force=False),
     }[fault]()
-    cluster.until(lambda: not two.node.replication.link_up, 3000)
+    cluster.until(lambda: not two.node.server.replica_side.link_up, 3000)
     assert two.call("GET", "b") == b"1"
 
 
@@ -57,7 +57,7 @@ def test_the_held_stream_is_bounded():
     for _ in range(30):
         one.call("APPEND", "long", "x" * 20_000)
         cluster.run(20)
-    assert two.node.replication.sync_buffer_peak_bytes < 150_000
+    assert two.node.server.replica_side.sync_buffer_peak_bytes < 150_000
     one.crash()
     cluster.until(lambda: two.call("STRLEN", "long") == 600_000, 1000)
 
@@ -66,7 +66,7 @@ def test_the_held_stream_is_bounded():
 def test_a_paused_replica_is_promoted_with_the_held_writes(mode):
     cluster = formed_cluster(4, primaries=3)
     primary, replica = cluster.hosts[0], cluster.hosts[3]
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
     hold_a_write(cluster, primary, replica)
     if mode == "partition":
         cluster.isolate(primary)

@@ -109,7 +109,7 @@ def test_an_old_copy_of_the_primary_yields_to_its_replica(kind, acks, failovers,
         lost.restore_directory(files)
         lost.start()
     copy = lost if where == "in place" else start_copy(shard, lost, files)
-    shard.until(lambda: copy.node.replication.link_up, 20_000)
+    shard.until(lambda: copy.node.server.replica_side.link_up, 20_000)
     await_all_writes(shard, copy)
     assert logged(copy, "files may be an old copy")
     shard.write()
@@ -181,7 +181,9 @@ def test_an_old_copy_rejoins_after_all_other_disks_were_replaced():
         host.crash()
         host.restore_directory(files)
         host.start()
-        shard.until(lambda host=host: host.node.replication.link_up and host in shard.voters(), 60_000)
+        shard.until(
+            lambda host=host: host.node.server.replica_side.link_up and host in shard.voters(), 60_000
+        )
         shard.run(1500)
     shard.assert_nothing_lost()
 
@@ -255,7 +257,7 @@ def test_one_process_is_left_after_a_clone_has_started_during_a_stall(where, rol
     shard.run(4000)
     assert stays_out(copy) != stays_out(original)
     assert sum(each.call("SET", "k", "v") == b"OK" for each in shard.hosts) == 1
-    assert sum(each.node.replication.link_up for each in shard.hosts) == 1
+    assert sum(each.node.server.replica_side.link_up for each in shard.hosts) == 1
     assert where == "clone" or not logged(copy, "Connecting to MASTER")
 
 

@@ -77,9 +77,9 @@ def test_bad_requests_and_a_second_check_are_refused():
 
 
 STAGES = {
-    "handshake": lambda node: node.replication.link_state == "handshake",
-    "transfer": lambda node: node.replication.syncing,
-    "loaded": lambda node: node.replication.link_up,
+    "handshake": lambda node: node.server.replica_side.link_state == "handshake",
+    "transfer": lambda node: node.server.replica_side.syncing,
+    "loaded": lambda node: node.server.replica_side.link_up,
 }
 
 

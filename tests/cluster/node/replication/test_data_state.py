@@ -88,7 +88,8 @@ def test_catching_up_after_a_restart_counts_as_syncing(monkeypatch, kind):
         if kind == "standalone":
             replica.call("REPLICAOF", primary.host, str(PORT))
         cluster.until(
-            lambda: replica.node.replication.link_up and replica.node.persistence.aof.matches_memory, 5000
+            lambda: replica.node.server.replica_side.link_up and replica.node.persistence.aof.matches_memory,
+            5000,
         )
 
     def report():
@@ -110,7 +111,7 @@ def test_catching_up_after_a_restart_counts_as_syncing(monkeypatch, kind):
     assert report() == ("down", "1", b"sync", {None})
     cluster.until(lambda: replica.node.replication.offset == primary.node.replication.offset, 30_000)
     assert report() == ("up", "0", b"connected", {b"new"})
-    assert primary.node.replication.full_syncs == 1
+    assert primary.node.server.primary_side.full_syncs == 1
 
 
 def killed_shard(kind, acks):
@@ -222,17 +223,17 @@ def test_naming_the_same_primary_again_does_not_interrupt_catching_up(monkeypatc
     primary, replica = cluster.hosts
     if kind == "standalone":
         replica.call("REPLICAOF", primary.host, str(PORT))
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
     replica.world.pause()
     primary.call("CLIENT", "KILL", "TYPE", "replica")
     throttle(monkeypatch, primary, replica)
     write_300_kb(primary)
     replica.world.resume()
-    cluster.until(lambda: replica.node.replication.is_catching_up, 10_000)
-    links = [*primary.node.replication.replicas]
+    cluster.until(lambda: replica.node.server.replica_side.is_catching_up, 10_000)
+    links = [*primary.node.server.primary_side.replicas]
     if kind == "cluster":
         assert replica.call("CLUSTER", "REPLICATE", primary.node.core.me.node_id) == b"OK"
     else:
         assert replica.call("REPLICAOF", primary.host, str(PORT)).startswith(b"OK Already")
     cluster.until(lambda: not replica.node.replication.is_stale, 30_000)
-    assert [*map(id, primary.node.replication.replicas)] == [*map(id, links)]
+    assert [*map(id, primary.node.server.primary_side.replicas)] == [*map(id, links)]

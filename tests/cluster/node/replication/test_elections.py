@@ -89,7 +89,7 @@ def test_a_replica_that_has_just_caught_up_is_elected():
     shard.write()
     shard.restart(shard.replica)
     replication = shard.replica.node.replication
-    shard.until(lambda: replication.link_up and not replication.is_stale, 30_000)
+    shard.until(lambda: shard.replica.node.server.replica_side.link_up and not replication.is_stale, 30_000)
     shard.primary.crash()
     shard.until(lambda: shard.replica.node.core.me.owned != 0, 30_000)
 

@@ -25,7 +25,7 @@ def test_it_denies_no_key_until_the_backlog_arrives(acks, monkeypatch):
 
         patch.setattr(SimWorld, "connect", without_stream)
         cluster.restart(replica)
-        cluster.until(lambda: replica.node.replication.link_up, 3000)
+        cluster.until(lambda: replica.node.server.replica_side.link_up, 3000)
         cluster.run(300)
         assert cluster.held_by(replica)[:10] == b"MASTERDOWN"
     replica.call("CLIENT", "KILL", "TYPE", "master")

@@ -52,7 +52,7 @@ def test_writes_in_a_transaction_that_demotes_the_node_force_a_full_sync(
     two.call("REPLICAOF", "NO", "ONE")
     Raw(cluster, one).send("MULTI", *transaction.format(f"REPLICAOF {two.host} 7000").split(","), "EXEC")
     cluster.until(lambda: caught_up(one, two), 20_000)
-    assert (keys(one.node), two.node.replication.full_syncs) == ({b"before"}, full_syncs)
+    assert (keys(one.node), two.node.server.primary_side.full_syncs) == ({b"before"}, full_syncs)
 
 
 def test_postponed_requests_do_not_run_inside_the_transaction_that_aborts_a_failover() -> None:
@@ -78,12 +78,12 @@ def slow_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_manual_failover_waits_for_the_writes_of_a_running_script() -> None:
     cluster = formed_cluster(2, primaries=1, seed=7)
     one, two = cluster.hosts
-    cluster.until(lambda: two.node.replication.link_up, 20_000)
+    cluster.until(lambda: two.node.server.replica_side.link_up, 20_000)
     writer = cluster.client(one.host)
     writer.send("EVAL", "for i = 1, 500 do redis.call('INCR', KEYS[1]) end return 1", "1", "k")
     cluster.until(lambda: one.node.server.scripting.is_suspended, 1000)
     assert two.call("CLUSTER", "FAILOVER") == b"OK"
-    cluster.until(lambda: one.node.replication.link_up, 20_000)
+    cluster.until(lambda: one.node.server.replica_side.link_up, 20_000)
     assert (writer.reply(), two.call("GET", "k")) == (1, b"500")
 
 
@@ -101,7 +101,9 @@ def test_a_full_sync_does_not_replace_the_data_under_a_running_script(
     reader.send("EVAL", "for i = 1, 500 do redis.call('PING') end return redis.call('GET', 'k')", "0")
     cluster.until(lambda: two.node.server.scripting.is_suspended, 1000)
     fsyncs[0]("")
-    cluster.until(lambda: two.node.replication.link_up and not two.node.server.scripting.running, 20_000)
+    cluster.until(
+        lambda: two.node.server.replica_side.link_up and not two.node.server.scripting.running, 20_000
+    )
     assert (reader.reply(), two.call("GET", "k")) == (b"old", None)
 
 

@@ -7,7 +7,7 @@ from tests.cluster.node.simulated import logged, standalone
 
 
 def state(host: SimHost) -> str:
-    return host.node.replication.failover_state
+    return host.node.server.primary_side.failover_state
 
 
 def pair(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
@@ -25,20 +25,20 @@ def test_failover_swaps_roles_without_a_full_sync() -> None:
     assert one.call("FAILOVER", "TO", two.host, str(PORT), "TIMEOUT", "9000") == b"OK"
     assert state(one) == "waiting-for-sync"
     assert isinstance(writer.call("SET", "meanwhile", "1"), ErrorReply)
-    cluster.until(lambda: one.node.replication.link_up, 10_000)
+    cluster.until(lambda: one.node.server.replica_side.link_up, 10_000)
     assert state(one) == "no-failover"
     assert two.node.replication.primary is None
     assert two.call("SET", "after", "1") == b"OK"
     cluster.until(lambda: caught_up(one, two), 5000)
     assert keys(one.node) == keys(two.node) == {b"before", b"last", b"after"}
-    assert two.node.replication.full_syncs == 0
+    assert two.node.server.primary_side.full_syncs == 0
     assert logged(two, "Failover request received for replid") == 1
 
 
 def test_failover_without_a_target_picks_a_replica_that_has_caught_up() -> None:
     cluster, one, two = pair()
     assert one.call("FAILOVER") == b"OK"
-    cluster.until(lambda: one.node.replication.link_up, 10_000)
+    cluster.until(lambda: one.node.server.replica_side.link_up, 10_000)
     assert two.call("SET", "after", "1") == b"OK"
 
 

@@ -64,7 +64,7 @@ def test_each_crash_in_a_row_is_healed_at_once_with_one_election(replicas, acks,
         shard.run(3000)
         assert not [each for each in events(shard, "cluster-fail")[down_before:] if each.at_ms >= start_ms]
         victim.start()
-        shard.until(lambda victim=victim: victim.node.replication.link_up, 10_000)
+        shard.until(lambda victim=victim: victim.node.server.replica_side.link_up, 10_000)
         shard.settle()
         shard.run(1500)
     shard.assert_nothing_lost()

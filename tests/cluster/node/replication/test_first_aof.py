@@ -18,7 +18,7 @@ def sharded(**settings):
 
 def resync_slowly(shard, replica):
     shard.restart(replica)
-    replica.node.replication.link.wants_full_sync = True
+    replica.node.server.replica_side.link.wants_full_sync = True
     release = hold_children(replica)
     shard.until(lambda: replica.node.persistence.aof_rewriter.is_running, 10_000)
     shard.run(3000)
@@ -99,7 +99,7 @@ def test_writes_resume_soon_after_rewrites_stop_failing():
     shard.write()
     shard.replica.disk.errors.fail("ENOSPC", ["child"])
     shard.restart(shard.replica)
-    shard.replica.node.replication.link.wants_full_sync = True
+    shard.replica.node.server.replica_side.link.wants_full_sync = True
     shard.until(lambda: shard.replica.node.persistence.aof_rewriter.failures == 3, 10_000)
     assert is_refused(shard)
     shard.replica.disk.errors.clear()

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 
 def resync(host):
-    host.node.replication.link.wants_full_sync = True
+    host.node.server.replica_side.link.wants_full_sync = True
     host.call("CLIENT", "KILL", "TYPE", "master")
 
 
@@ -121,15 +121,15 @@ def test_a_waiting_sub_replica_is_not_sent_a_partly_loaded_snapshot():
     for host in (primary, last):
         host.call("SET", "key", "1")
     middle.call("REPLICAOF", primary.host, str(PORT))
-    nodes.until(lambda: middle.node.replication.link_up, 5000)
+    nodes.until(lambda: middle.node.server.replica_side.link_up, 5000)
     primary.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
     last.call("REPLICAOF", middle.host, str(PORT))
-    nodes.until(lambda: middle.node.replication.replicas, 500)
+    nodes.until(lambda: middle.node.server.primary_side.replicas, 500)
     release = begin_load(nodes, middle)
     nodes.simulation.run_for(3000)
     assert stored(last) == 1
     release()
-    nodes.until(lambda: last.node.replication.link_up, 5000)
+    nodes.until(lambda: last.node.server.replica_side.link_up, 5000)
 
 
 def newcomer(**settings):
@@ -182,7 +182,7 @@ def test_the_snapshot_of_a_full_sync_survives_a_power_cut(load):
     shard, replicate = newcomer(repl_diskless_load=load)
     shard.replica.disk.fault = "slow"
     replicate()
-    shard.until(lambda: shard.replica.node.replication.link_up, 10_000)
+    shard.until(lambda: shard.replica.node.server.replica_side.link_up, 10_000)
     if load != "disabled":
         shard.run(3000)
     assert KEY.encode() in shard.replica.disk.durable("dump.rdb")

@@ -51,5 +51,5 @@ def test_a_long_full_sync_is_not_taken_for_a_firewall():
     shard.primary.call("CONFIG", "SET", "repl-diskless-sync-delay", "30")
     shard.restart(shard.replica, files={})
     shard.run(12_000)
-    assert not shard.replica.node.replication.link_up
+    assert not shard.replica.node.server.replica_side.link_up
     assert not any(logged(each, WARNING) for each in shard.hosts)

@@ -47,7 +47,7 @@ def test_a_peer_without_the_secrets_gets_masterauth():
             host.node.server.users.member.set_secrets(SECRETS)
     assert source.call("CLIENT", "KILL", "TYPE", "replica") == 1
     assert source.call("ACL", "SETUSER", "default", "-replconf", "-psync") == b"OK"
-    moving.until(lambda: source.node.replication.replicas)
+    moving.until(lambda: source.node.server.primary_side.replicas)
     assert b" user=repl " in source.call("CLIENT", "LIST", "TYPE", "replica")
     moving.move()
 
@@ -89,7 +89,7 @@ def test_links_stay_up_and_are_made_again_after_the_first_shared_change(change):
 
     def reconnect():
         assert call("CLIENT", "KILL", "TYPE", "replica") == 2
-        cluster.until(lambda: len(replication.replicas) == 2, 5000)
+        cluster.until(lambda: len(cluster.primary.node.server.primary_side.replicas) == 2, 5000)
         cluster.settle()
 
     for host in cluster.hosts:
@@ -97,11 +97,11 @@ def test_links_stay_up_and_are_made_again_after_the_first_shared_change(change):
             assert host.call("ACL", "SETUSER", *rules) == b"OK"
     assert cluster.replica.call("CONFIG", "SET", "masteruser", "repl", "masterauth", "old") == b"OK"
     reconnect()
-    links = list(replication.replicas)
+    links = list(cluster.primary.node.server.primary_side.replicas)
     assert call(*SHARED, *change) in (b"OK", 1)
     assert call("RPUSH", KEY, "a") == 1
     cluster.run(1100)
-    assert replication.replicas == links
+    assert cluster.primary.node.server.primary_side.replicas == links
     assert all(link.ack_offset >= replication.written_offset for link in links)
     reconnect()
     assert call("RPUSH", KEY, "b") == 2

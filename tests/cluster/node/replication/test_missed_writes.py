@@ -25,7 +25,7 @@ def lock_out(shard, *replicas, restarts=False):
         else:
             break_link(host)
     shard.run(2500)
-    assert not shard.replica.node.replication.link_up
+    assert not shard.replica.node.server.replica_side.link_up
     return shard
 
 

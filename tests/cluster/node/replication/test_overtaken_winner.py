@@ -114,7 +114,7 @@ def test_being_told_the_epoch_does_not_make_a_replica_newer():
     config_set(shard.hosts, "cluster-write-acks", "1")
     shard.changed = {"cluster-write-acks": "1"}
     shard.until(lambda: shard.primary.core.agreed_in_sync == (shard.replica.node_id,), TIMEOUT_MS)
-    assert shard.primary.node.replication.replicas[0].told_epoch
+    assert shard.primary.node.server.primary_side.replicas[0].told_epoch
     shard.restart(shard.primary)
     shard.assert_nothing_lost()
 

@@ -101,7 +101,7 @@ def test_a_power_cut_while_the_aof_is_replaced(work, changes):
         if work == "rewrite":
             shard.send(host.host, "BGREWRITEAOF")
         else:
-            host.node.replication.link.wants_full_sync = True
+            host.node.server.replica_side.link.wants_full_sync = True
             shard.send(host.host, "CLIENT", "KILL", "TYPE", "master")
     shard.run(300)
     cut_power(shard, *shard.hosts)
@@ -159,7 +159,7 @@ def test_an_old_aof_proves_nothing_beside_a_primary_that_counts_unsaved_acks():
     shard.write()
     for host in shard.replicas:
         host.node.core.members.my_primary().capabilities &= ~Capability.AGREED_VOTERS
-        host.disk.rewrite_ms, host.node.replication.link.wants_full_sync = 1000, True
+        host.disk.rewrite_ms, host.node.server.replica_side.link.wants_full_sync = 1000, True
         host.call("CLIENT", "KILL", "TYPE", "master")
     shard.run(300)
     cut_power(shard)

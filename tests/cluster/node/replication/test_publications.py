@@ -118,29 +118,28 @@ def test_publishing_needs_no_replication_link_and_delays_no_read():
 
 def test_a_message_above_the_output_buffer_limit_disconnects_no_replica():
     cluster = Unsharded()
-    replication = cluster.primary.node.replication
-    before = list(replication.replicas)
+    before = list(cluster.primary.node.server.primary_side.replicas)
     cluster.primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 1mb 0 0")
     cluster.primary.call("PUBLISH", "c", "x" * (3 << 20))
     cluster.run(200)
-    assert replication.replicas == before
+    assert cluster.primary.node.server.primary_side.replicas == before
 
 
 def test_a_member_of_an_older_release_finds_no_message_in_the_stream(monkeypatch):
     cluster = Unsharded(cluster_write_acks="0")
-    old, replication = cluster.replica, cluster.primary.node.replication
+    old = cluster.replica
     break_link(old)
     announce(cluster, 1)
     monkeypatch.setattr("starling.cluster.node.replication.replicas.SKIPS_PUBLISH_CAPABILITY", b"")
     old.call("CONFIG", "SET", "masterauth", "")
     cluster.settle()
     announce(cluster, 2)
-    full_syncs = replication.full_syncs
+    full_syncs = cluster.primary.node.server.primary_side.full_syncs
 
     cluster.primary.node.core.peers[old.node.core.me.node_id].capabilities &= ~Capability.STREAMED_PUBLISH
     break_link(old)
     announce(cluster, 3)
     old.call("CONFIG", "SET", "masterauth", "")
     cluster.settle()
-    assert replication.full_syncs == full_syncs
+    assert cluster.primary.node.server.primary_side.full_syncs == full_syncs
     assert old.node.replication.published_offset == 0

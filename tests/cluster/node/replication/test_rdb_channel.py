@@ -51,11 +51,11 @@ def write(cluster, primary, limit="100kb"):
 def begin_sync(cluster, primary, *replicas):
     for replica in replicas:
         replica.call("REPLICAOF", primary.host, str(PORT))
-    cluster.until(lambda: all(each.node.replication.syncing for each in replicas), 20_000)
+    cluster.until(lambda: all(each.node.server.replica_side.syncing for each in replicas), 20_000)
 
 
 def assert_equal(cluster, primary, replica):
-    cluster.until(lambda: replica.node.replication.link_up and caught_up(primary, replica), 20_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up and caught_up(primary, replica), 20_000)
     assert replica.call("GET", "k") == primary.call("GET", "k")
     assert b"replica_full_sync_buffer_size:0\r\n" in replica.call("INFO", "replication")
 
@@ -68,13 +68,13 @@ def test_the_replica_buffers_the_writes_without_acknowledging_them(hold, stage, 
     resume = hold(stage)
     begin_sync(cluster, one, two)
     write(cluster, one)
-    assert [each.ack_offset for each in one.node.replication.replicas] == [0]
+    assert [each.ack_offset for each in one.node.server.primary_side.replicas] == [0]
     assert two.node.replication.offset == 0
     assert two.node.server.waiting_bytes() > WRITTEN_BYTES
     resume()
     write(cluster, one)
     assert_equal(cluster, one, two)
-    assert one.node.replication.full_syncs == 1
+    assert one.node.server.primary_side.full_syncs == 1
     assert one.call("CLIENT", "LIST", "TYPE", "replica").count(b"\n") == 1
 
 
@@ -95,10 +95,10 @@ def test_the_primary_buffers_what_exceeds_the_replicas_limit(hold):
     resume = hold("snapshot")
     begin_sync(cluster, one, two)
     write(cluster, one, limit="1mb")
-    assert 50_000 <= two.node.replication.sync_buffer_peak_bytes < 75_000
+    assert 50_000 <= two.node.server.replica_side.sync_buffer_peak_bytes < 75_000
     resume()
     assert_equal(cluster, one, two)
-    assert one.node.replication.full_syncs == 1
+    assert one.node.server.primary_side.full_syncs == 1
 
 
 @pytest.mark.parametrize("stage", STEPS)
@@ -114,7 +114,7 @@ def test_a_broken_connection_costs_a_full_sync_only_before_the_snapshot_has_arri
     cluster.simulation.run_for(100)
     resume()
     assert_equal(cluster, one, two)
-    assert one.node.replication.full_syncs == (2 if stage == "snapshot" else 1)
+    assert one.node.server.primary_side.full_syncs == (2 if stage == "snapshot" else 1)
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ def test_an_rdb_channel_needs_its_waiting_replica_which_times_out():
     for port, named in (("2", client_id), ("1", "999")):
         second.call("REPLCONF", "listening-port", port, "main-ch-client-id", named)
         assert second.call("PSYNC", "?", "-1").startswith(b"ERR Unrecognized RDB client id")
-    cluster.until(lambda: not one.node.replication.replicas, 3000)
+    cluster.until(lambda: not one.node.server.primary_side.replicas, 3000)
 
 
 def test_a_save_may_take_longer_than_repl_timeout(hold):
@@ -146,7 +146,7 @@ def test_a_save_may_take_longer_than_repl_timeout(hold):
     cluster.simulation.run_for(5000)
     resume()
     assert_equal(cluster, one, two)
-    assert one.node.replication.full_syncs == 1
+    assert one.node.server.primary_side.full_syncs == 1
 
 
 @pytest.mark.parametrize("stage", STEPS)
@@ -154,12 +154,12 @@ def test_a_failover_during_the_sync_keeps_acknowledged_writes(hold, stage):
     cluster = Unsharded(**LIMITS)
     syncing, other = cluster.replicas
     resume = hold(stage)
-    syncing.node.replication.link.wants_full_sync = True
+    syncing.node.server.replica_side.link.wants_full_sync = True
     syncing.call("CLIENT", "KILL", "TYPE", "master")
-    cluster.until(lambda: syncing.node.replication.syncing, 5000)
+    cluster.until(lambda: syncing.node.server.replica_side.syncing, 5000)
     write(cluster, cluster.primary)
     cluster.write()
-    assert syncing.node.replication.sync_buffer_bytes > WRITTEN_BYTES
+    assert syncing.node.server.replica_side.sync_buffer_bytes > WRITTEN_BYTES
     cluster.primary.crash()
     cluster.until(lambda: other.node.core.me.owned, 20_000)
     resume()

@@ -124,12 +124,12 @@ def test_an_unknown_command_causes_no_full_sync_until_the_replica_restarts(setti
     replicate(shard, UNKNOWN)
     shard.write()
     shard.run(20_000)
-    assert shard.primary.node.replication.full_syncs == 1
+    assert shard.primary.node.server.primary_side.full_syncs == 1
     assert info(shard.replica)["slave_apply_status"] == "err"
     shard.replica.call("SAVE")
     shard.restart(shard.replica)
     shard.assert_nothing_lost()
-    assert (shard.primary.node.replication.full_syncs, replicas_reached(shard)) == (2, 1)
+    assert (shard.primary.node.server.primary_side.full_syncs, replicas_reached(shard)) == (2, 1)
 
 
 def test_other_errors_are_repaired_by_full_syncs_at_growing_intervals():
@@ -147,4 +147,4 @@ def test_an_acl_change_keeps_the_link_to_the_primary():
     shard = Shard()
     assert shard.replica.call("ACL", "SETUSER", "reader") == b"OK"
     shard.write()
-    assert shard.primary.node.replication.partial_syncs == 0
+    assert shard.primary.node.server.primary_side.partial_syncs == 0

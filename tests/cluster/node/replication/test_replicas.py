@@ -19,7 +19,7 @@ EOF_PREFIX = b"$EOF:"
 
 def start_replica(cluster: SimCluster, host: SimHost, primary: SimHost) -> None:
     assert host.call("REPLICAOF", primary.host, str(PORT)) == b"OK"
-    cluster.until(lambda: host.node.replication.link_up, 20_000)
+    cluster.until(lambda: host.node.server.replica_side.link_up, 20_000)
 
 
 def caught_up(one: SimHost, other: SimHost) -> bool:
@@ -123,7 +123,7 @@ def test_a_short_disconnect_leads_to_a_partial_resync() -> None:
     cluster.network.heal()
     cluster.until(lambda: two.call("GET", "missed") == b"1", 200_000)
     assert logged(two, "Successful partial resynchronization with master.") == 1
-    assert one.node.replication.full_syncs == 1
+    assert one.node.server.primary_side.full_syncs == 1
 
 
 def test_waiting_replicas_share_a_fork() -> None:
@@ -131,7 +131,7 @@ def test_waiting_replicas_share_a_fork() -> None:
     one.call("SET", "k", "v")
     for host in (two, three):
         host.call("REPLICAOF", one.host, str(PORT))
-    cluster.until(lambda: all(host.node.replication.link_up for host in (two, three)), 20_000)
+    cluster.until(lambda: all(host.node.server.replica_side.link_up for host in (two, three)), 20_000)
     assert keys(two.node) == keys(three.node) == {b"k"}
     assert logged(one, "Background RDB transfer started") == 1
 
@@ -141,9 +141,11 @@ def test_writes_during_a_full_sync_are_sent_after_the_snapshot() -> None:
     for number in range(300):
         one.call("SET", f"before{number}", "x" * 1000)
     two.call("REPLICAOF", one.host, str(PORT))
-    cluster.until(lambda: any(each.state == "send_bulk" for each in one.node.replication.replicas), 20_000)
+    cluster.until(
+        lambda: any(each.state == "send_bulk" for each in one.node.server.primary_side.replicas), 20_000
+    )
     one.call("SET", "during", "1")
-    cluster.until(lambda: two.node.replication.link_up and caught_up(one, two), 20_000)
+    cluster.until(lambda: two.node.server.replica_side.link_up and caught_up(one, two), 20_000)
     assert two.call("GET", "during") == b"1"
     assert len(keys(two.node)) == 301
 
@@ -160,8 +162,8 @@ def test_a_sibling_and_the_old_primary_resync_partially_after_a_promotion() -> N
     start_replica(cluster, one, two)
     cluster.until(lambda: caught_up(two, one) and caught_up(two, three), 20_000)
     assert one.call("GET", "new") == three.call("GET", "new") == b"1"
-    assert two.node.replication.full_syncs == 0
-    assert two.node.replication.partial_syncs == 2
+    assert two.node.server.primary_side.full_syncs == 0
+    assert two.node.server.primary_side.partial_syncs == 2
 
 
 def test_a_demoted_primary_discards_writes_that_the_new_primary_lacks() -> None:
@@ -174,7 +176,7 @@ def test_a_demoted_primary_discards_writes_that_the_new_primary_lacks() -> None:
     cluster.network.heal()
     start_replica(cluster, one, two)
     assert one.call("GET", "lost") is None
-    assert two.node.replication.full_syncs == 1
+    assert two.node.server.primary_side.full_syncs == 1
 
 
 def test_a_sub_replica_has_the_replication_id_and_data_of_the_primary() -> None:

@@ -75,7 +75,7 @@ def test_a_complete_snapshot_replaces_the_old_data(load: str, by_length: bool) -
     assert keys(single.node) == {b"new", b"later"}
     assert single.node.replication.id == HISTORY.decode()
     assert single.node.replication.offset == 100 + len(encode_command([b"SET", b"later", b"x"]))
-    assert single.node.replication.link_up
+    assert single.node.server.replica_side.link_up
     assert ("dump.rdb" in single.disk.contents) == (load != "swapdb")
     assert not [name for name in single.disk.contents if name.startswith("temp-")]
 
@@ -210,7 +210,7 @@ def test_the_last_bytes_may_arrive_between_two_loading_slices(cut: float) -> Non
     primary.send(snapshot[:at], 0)
     primary.send(snapshot[at:])
     assert len(keys(single.node)) == len(values)
-    assert single.node.replication.link_up
+    assert single.node.server.replica_side.link_up
     assert not single.logged("Failed trying to load")
 
 
@@ -240,14 +240,14 @@ def test_a_replica_keeps_its_data_and_backs_off_if_a_key_is_unsupported(load: st
         primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(array)) + array)
         assert keys(single.node) == {b"old"}
         assert not single.disk.contents
-        assert "key 'odd' in DB 0 has type array" in single.node.replication.link.sync_error
+        assert "key 'odd' in DB 0 has type array" in single.node.server.replica_side.link.sync_error
         single.simulation.run_for(delay_ms - 200)
         assert len(primary.psync_ids) == attempts
         single.simulation.run_for(300)
         assert len(primary.psync_ids) == attempts + 1
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single.node) == {b"new"}
-    assert not single.node.replication.link.sync_error
+    assert not single.node.server.replica_side.link.sync_error
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])

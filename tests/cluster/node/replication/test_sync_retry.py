@@ -33,7 +33,7 @@ def test_a_replica_syncs_as_soon_as_its_disk_works_again(fault, channel):
     replicate(replica, primary)
     fail_syncs(cluster, primary)
     replica.disk.fault = None
-    cluster.until(lambda: replica.node.replication.link_up, 1500)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 1500)
     assert not any(name.startswith("temp") for name in replica.disk.contents)
 
 
@@ -43,7 +43,7 @@ def test_a_change_of_repl_diskless_load_ends_the_wait():
     replicate(replica, primary)
     fail_syncs(cluster, primary)
     config_set([replica], "repl-diskless-load", "swapdb")
-    cluster.until(lambda: replica.node.replication.link_up, 1500)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 1500)
 
 
 def test_syncs_that_fail_on_the_primary_back_off_too():
@@ -52,7 +52,7 @@ def test_syncs_that_fail_on_the_primary_back_off_too():
     replicate(replica, primary)
     fail_syncs(cluster, primary)
     primary.disk.fault = None
-    cluster.until(lambda: replica.node.replication.link_up, 16_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 16_000)
 
 
 def test_a_promotion_ends_the_retries():
@@ -71,7 +71,7 @@ def test_a_replica_reports_to_its_restarted_primary_at_once():
     cluster, primary, replica = synced_pair(cluster_sick_failover="yes", **SETTINGS)
     cluster.run(2000)
     replica.disk.fault = "full"
-    replica.node.replication.link.wants_full_sync = True
+    replica.node.server.replica_side.link.wants_full_sync = True
     primary.node.replication.forget_history()
     replica.call("CLIENT", "KILL", "TYPE", "master")
     fail_syncs(cluster, primary)

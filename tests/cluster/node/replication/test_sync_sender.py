@@ -30,7 +30,7 @@ def test_a_replica_receives_all_data_with_or_without_diskless_sync(diskless: str
     assert len(keys(one.node)) == 21
     assert logged(one, "Starting BGSAVE for SYNC with target: disk") == (diskless == "no")
     assert logged(one, "Starting BGSAVE for SYNC with target: replicas sockets") == (diskless == "yes")
-    assert one.node.replication.full_syncs == 1
+    assert one.node.server.primary_side.full_syncs == 1
 
 
 def test_a_disk_based_sync_completes_if_bgsave_is_requested_meanwhile() -> None:
@@ -39,7 +39,7 @@ def test_a_disk_based_sync_completes_if_bgsave_is_requested_meanwhile() -> None:
     two.call("REPLICAOF", one.host, "7000")
     cluster.until(lambda: logged(one, "asks for synchronization") == 1, 5000)
     one.call("BGSAVE")
-    cluster.until(lambda: two.node.replication.link_up, 20_000)
+    cluster.until(lambda: two.node.server.replica_side.link_up, 20_000)
     assert keys(two.node) == {b"k"}
 
 
@@ -85,7 +85,7 @@ def test_a_member_whose_disk_has_failed_syncs_without_it() -> None:
     cluster.primary.disk.fault = "full"
     cluster.primary.call("CONFIG", "SET", "save", "3600 1")
     cluster.primary.call("BGSAVE")
-    cluster.replica.node.replication.link.wants_full_sync = True
+    cluster.replica.node.server.replica_side.link.wants_full_sync = True
     cluster.until(lambda: cluster.primary.node.server.health.is_sick, 5000)
     cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
     cluster.until(lambda: logged(cluster.replica, "Finished with success") == 2, 5000)

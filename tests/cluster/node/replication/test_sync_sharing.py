@@ -28,7 +28,7 @@ def test_a_sync_waits_in_proportion_to_the_data(monkeypatch, other, least_ms, mo
     if other != "online":
         crash_all([second])
     forks = logged(primary, FORK)
-    first.node.replication.link.wants_full_sync = True
+    first.node.server.replica_side.link.wants_full_sync = True
     first.call("CLIENT", "KILL", "TYPE", "master")
     cluster.run(least_ms - 50)
     assert logged(primary, FORK) == forks

@@ -83,10 +83,10 @@ def test_a_partial_resync_continues_in_the_selected_database():
     cluster.replica.call("SAVE")
     cluster.replica.crash()
     cluster.write()
-    full_syncs = cluster.primary.node.replication.full_syncs
+    full_syncs = cluster.primary.node.server.primary_side.full_syncs
     cluster.replica.start()
     cluster.assert_nothing_lost()
-    assert cluster.primary.node.replication.full_syncs == full_syncs
+    assert cluster.primary.node.server.primary_side.full_syncs == full_syncs
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("STARLING_DATABASE_RUNS", "1"))))

@@ -23,7 +23,7 @@ def running(count=3, **settings):
 
 def restart_and_sync(cluster, host):
     host.start()
-    cluster.until(lambda: host.node.replication.link_up, 20_000)
+    cluster.until(lambda: host.node.server.replica_side.link_up, 20_000)
     cluster.settle()
     cluster.run(1500)
 

@@ -126,7 +126,7 @@ def test_a_failed_role_change_is_retried():
     assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
     del primary.node.cluster.core_host.role_changed
-    cluster.until(lambda: primary.node.replication.link_up, 10_000)
+    cluster.until(lambda: primary.node.server.replica_side.link_up, 10_000)
 
 
 @pytest.mark.parametrize("error", ["EMFILE", "ENOMEM", "MemoryError"])
@@ -202,7 +202,7 @@ def test_a_replica_reconnects_even_if_handling_the_disconnect_raises():
     primary.call("CLIENT", "KILL", "TYPE", "replica")
     cluster.until(lambda: replica.node.errors.count > 0, 1000)
     del replica.node.primary_link_changed
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
 
 
 def test_a_full_sync_that_fails_to_start_is_started_again():
@@ -211,7 +211,7 @@ def test_a_full_sync_that_fails_to_start_is_started_again():
     replica.call("REPLICAOF", primary.host, "7000")
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
     del primary.node.replicas._sync_sender._compatible
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster.until(lambda: replica.node.server.replica_side.link_up, 10_000)
 
 
 def test_a_node_exits_if_it_has_no_memory_to_propagate_an_executed_write():
@@ -219,7 +219,7 @@ def test_a_node_exits_if_it_has_no_memory_to_propagate_an_executed_write():
         raise injected(MemoryError())
 
     _cluster, primary, _replica = synced_pair(appendonly="yes")
-    primary.node.replication.on_outgoing = no_memory
+    primary.node.replication.links.flush_stream_soon = no_memory
     with pytest.raises(NoReplyError):
         primary.call("SET", "key", "value")
     assert primary.world.exit_code == 1

@@ -32,6 +32,7 @@ from tests.cluster.node.shared.cluster import OWN_PORT, Sharing
 from tests.cluster.node.shared.configured import Configured, Operator
 from tests.support.late_replies import LateReplies
 from tests.support.oracle import to_argv
+from tests.support.stream import NoLinks
 
 _TICK_MS = 250
 _NODE_TIMEOUT_MS = 1000
@@ -96,7 +97,7 @@ class _Node:
         precedence = Precedence(world, log, options, core.shared.content, process.sources)
         preset_directives(options, core.shared.content, precedence, folder)
         self.engine_host = host = NodeEngineHost(world, log, options, None, process, self)
-        clock, replication = Clock(world.unix_ms()), Replication(options, world.random)
+        clock, replication = Clock(world.unix_ms()), Replication(options, world.random, NoLinks())
         self.server = server = Server(
             options, clock, world.random, [Keyspace(clock, 0)], replication, None, host, clock.now_ms
         )

@@ -82,7 +82,7 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
     cluster.hosts += [SimHost(cluster, f"10.0.0.{number}", {"requirepass": NEW}) for number in (7, 8)]
     added = [host.node for host in cluster.hosts[-2:]]
     starling(cluster, f"scale {FIRST} -a {NEW} --shards 4 --wait", code=0)
-    assert all(node.core.me.owned or node.replication.link_up for node in added)
+    assert all(node.core.me.owned or node.server.replica_side.link_up for node in added)
     assert accepted(cluster) == {(NEW,)}
     digest, member_secrets = sha256(NEW.encode()), added[0].server.users.member.request[2].split(b":")
     secrets = [OLD.encode(), NEW.encode(), digest.digest(), digest.hexdigest().encode(), *member_secrets]

@@ -44,7 +44,7 @@ def failed_over(seed: int) -> SimCluster:
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.alive()), 10_000)
     check_keys(cluster)
     first.start()
-    cluster.until(lambda: first.node.replication.link_up, 10_000)
+    cluster.until(lambda: first.node.server.replica_side.link_up, 10_000)
     cluster.until(lambda: cluster.is_ok(first), 10_000)
     assert first.node.core is not None
     assert first.node.core.me.is_replica
@@ -61,9 +61,9 @@ def test_replica_that_was_only_briefly_in_sync_takes_over() -> None:
     assert core is not None
     core.local_copy.data.apply(DataEvent.DOUBT)
     successor.node.replicate_from(("10.0.0.1", 7000))
-    cluster.until(lambda: successor.node.replication.link_up, 10_000)
+    cluster.until(lambda: successor.node.server.replica_side.link_up, 10_000)
     first.crash()
-    cluster.until(lambda: not successor.node.replication.link_up, 10_000)
+    cluster.until(lambda: not successor.node.server.replica_side.link_up, 10_000)
     cluster.until(lambda: not core.me.is_replica, 10_000)
 
 
@@ -118,7 +118,7 @@ def test_partitioned_primary_stops_serving_and_rejoins_as_a_replica() -> None:
     cores = [host.node.core for host in others if host.node.core is not None]
     cluster.until(lambda: not any(core.peers[isolated_id].owned for core in cores), 10_000)
     cluster.network.heal()
-    cluster.until(lambda: isolated.node.replication.link_up, 30_000)
+    cluster.until(lambda: isolated.node.server.replica_side.link_up, 30_000)
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.hosts), 30_000)
     check_keys(cluster)
 
@@ -131,7 +131,7 @@ def test_paused_primary_steps_down_when_resumed() -> None:
     cluster.until(lambda: not cluster.is_ok(others[0]), 10_000)
     cluster.until(lambda: all(cluster.is_ok(host) for host in others), 10_000)
     first.world.resume()
-    cluster.until(lambda: first.node.replication.link_up and cluster.is_ok(first), 30_000)
+    cluster.until(lambda: first.node.server.replica_side.link_up and cluster.is_ok(first), 30_000)
     check_keys(cluster)
 
 
@@ -157,7 +157,7 @@ def test_demoted_primary_logs_the_writes_it_discards() -> None:
     assert successor is not None
     cluster.until(lambda: not successor.me.is_replica, 10_000)
     cluster.network.heal()
-    cluster.until(lambda: isolated.node.replication.link_up, 30_000)
+    cluster.until(lambda: isolated.node.server.replica_side.link_up, 30_000)
     logged = [line for line in isolated.world.lines if "Discarding what I wrote" in line]
     assert len(logged) == 1
     assert logged[0].endswith(" 1 commands.")

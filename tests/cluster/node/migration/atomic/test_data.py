@@ -169,7 +169,7 @@ def test_a_replica_that_syncs_in_full_during_the_import_hides_the_keys_too():
     moving.target_replica.crash()
     assert moving.target.call("DEBUG", "CHANGE-REPL-ID") == b"OK"
     moving.target_replica.start()
-    moving.until(lambda: moving.target_replica.node.replication.link_up)
+    moving.until(lambda: moving.target_replica.node.server.replica_side.link_up)
     assert moving.stored(moving.target_replica)
     assert moving.target_replica.call("DBSIZE") == 0
     moving.speed_up()

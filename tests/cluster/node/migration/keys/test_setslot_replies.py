@@ -74,7 +74,7 @@ def test_a_full_sync_carries_the_open_slots(diskless):
     restart(run.source_replica)
     run.source.call("DEBUG", "CHANGE-REPL-ID")
     run.settle()
-    assert run.source.node.replication.full_syncs == 2
+    assert run.source.node.server.primary_side.full_syncs == 2
     run.fail_over(run.source, run.source_replica)
     assert_no_data_lost(run)
 
@@ -158,7 +158,7 @@ def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
     run.cluster.network.conditions.latency_us = 20_000
     before = run.target.node.replication.offset
     assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(run.source)) == b"OK"
-    (replica,) = run.target.node.replication.replicas
+    (replica,) = run.target.node.server.primary_side.replicas
     assert replica.ack_offset >= before + len(b"slot-state:")
     assert 0 in run.target_replica.node.core.slot_map.replicated_marks
     assert bool(run.third.node.core.votes.records) == bool(acks), "only write acks restrict elections"
