@@ -129,7 +129,7 @@ ALLOWED_WHEN_SUBSCRIBED = frozenset(
 
 def check_shared_state(server: Server, request: Request) -> Reply:
     """Postpones or rejects a request while this node's shared users and settings may be outdated."""
-    if server.read_fast_path_allowed or server.sharing is None or not server.sharing.is_stale:
+    if not server.lacks_shared_state or server.sharing is None:
         return PASS
     return server.sharing.check_request(request.session, request.entry.spec, request.argv)
 
@@ -471,7 +471,6 @@ def check_late_asking(server: Server, request: Request) -> Reply:
     if is_redirected:
         return PASS
     session.asking = False
-    session.refresh()
     return check_slot(server, request)
 
 

@@ -2,9 +2,10 @@ cimport cython
 
 from starling.cluster.engine.applier cimport Applier
 from starling.cluster.engine.checks cimport Request
-from starling.cluster.engine.command_table cimport CommandEntry, CommandTable, common_slot, merge_slots
+from starling.cluster.engine.command_table cimport CommandEntry, CommandTable, common_slot
 from starling.cluster.engine.eviction cimport Eviction
 from starling.cluster.engine.executor cimport Executor
+from starling.cluster.engine.fast_path cimport FastPath
 from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.engine.scripts cimport ScriptCalls
 from starling.cluster.engine.sessions cimport Sessions
@@ -18,7 +19,8 @@ from starling.cluster.store.clock cimport Clock
 from starling.protocol.keyslot cimport key_slot
 from starling.protocol.resp.primitives cimport command_bytes
 
-cdef int _NO_KEYS, _SEVERAL_SLOTS
+cdef int _NO_KEYS
+cdef object _REPLICA
 
 
 @cython.final
@@ -28,12 +30,12 @@ cdef class Engine:
     cdef public Server _server
     cdef Replication _replication
     cdef public CommandTable _table
+    cdef FastPath _fast_path
     cdef Propagation _propagation
     cdef Applier _applier, _replayer
     cdef public ScriptCalls script_calls
     cdef Eviction _eviction
     cdef dict _hot, _postponed
-    cdef bytearray _serving_slots
     cdef Clock _clock
     cdef SlotStats _slot_stats
     cdef LoopStatistics _loop
@@ -44,19 +46,11 @@ cdef class Engine:
 
     cpdef Session open(self, address, local_address, deliver, close)
     cpdef close(self, Session session)
-    @cython.locals(entry=CommandEntry, server=Server, user=User)
+    @cython.locals(entry=CommandEntry, server=Server)
     cpdef object serve(self, Session session, list argv)
-    cdef bint _is_replica_read(self, Session session, CommandEntry entry) except -1
-    @cython.locals(server=Server)
-    cdef bint _accepts_writes(self) except -1
     @cython.locals(server=Server)
     cpdef object _serve_in_transaction(self, Session session, CommandEntry entry, list argv)
-    @cython.locals(entry=CommandEntry, slot=cython.int, common=cython.int, argv=list)
-    cdef bint _may_run_queue(self, Session session) except -1
-    cdef int _with_watched(self, Session session, int slot) except -3
     cdef object _enqueue(self, Session session, list argv)
-    @cython.locals(slot=cython.int)
-    cpdef bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
     cpdef cancel_wait(self, Session session)
     cpdef apply(self, list argv)
     cpdef object _serve_checked(self, Session session, list argv)

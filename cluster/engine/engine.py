@@ -1,8 +1,6 @@
 """Dispatches client requests: looks up the command, runs the pre-execution checks and executes it.
 
-serve() is the fast path. Unless the client or the node is in a special state (unauthenticated, paused,
-loading, ...), a request needs only a lookup, an arity check and, in cluster mode, a slot check. Anything else
-goes through the full list of checks in checks.py.
+fast_path.py decides which requests can skip the checks of checks.py.
 """
 
 from __future__ import annotations
@@ -18,7 +16,6 @@ from starling.cluster.engine.command_table import (
     CommandEntry,
     CommandTable,
     common_slot,
-    merge_slots,
 )
 from starling.cluster.engine.cron import EngineCron
 from starling.cluster.engine.eviction import Eviction
@@ -38,10 +35,9 @@ from starling.cluster.engine.routed import (
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
-from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
+from starling.cluster.session.session import NO_KEYS, Kind, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec
@@ -49,9 +45,8 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, NO_REPLY, QUEUED, ErrorReply, Reply
 
-_NO_KEYS, _SEVERAL_SLOTS = NO_KEYS, SEVERAL_SLOTS
+_NO_KEYS, _REPLICA = NO_KEYS, Kind.REPLICA
 """C constants in the compiled build."""
-_REPLICA = Kind.REPLICA
 
 _ROUTING_ERRORS = (b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN ", b"CROSSSLOT ", b"REDIRECT ")
 """The errors that EXEC returns as they are, without EXECABORT, so that the client can act on them."""
@@ -70,7 +65,6 @@ class Engine:
         self._replication = server.replication
         self._core = server.core
         self._clock = server.clock
-        self._serving_slots = server.core.serving if server.core is not None else None
         self._slot_stats = server.slot_stats
         self._primary_id: str | None = None
         self._loop = server.statistics.loop
@@ -88,7 +82,7 @@ class Engine:
         self._sentinel_table = CommandTable(server.statistics)
         self._sentinel_table.specs = SENTINEL_COMMANDS
         self.executor = executor = Executor(server, self._table, propagation)
-        self._unblocker = executor.unblocker
+        self._unblocker, self._fast_path = executor.unblocker, executor.fast_path
         self._applier = Applier(server, executor.call_from_primary)
         self._replayer = Applier(server, executor.call_from_file)
         self._eviction = Eviction(server, propagation)
@@ -136,23 +130,7 @@ class Engine:
         if entry is None:
             entry = self._table.hot_subcommand(argv)
         server = self._server
-        if (
-            entry is None
-            or not session.fast_path_allowed
-            or not ((server.read_fast_path_allowed and entry.only_reads) or self._accepts_writes())
-            or server.in_transfer
-            or not (self._replication.primary is None or self._is_replica_read(session, entry))
-        ):
-            return self._serve_checked(session, argv)
-        argc = len(argv)
-        if argc != entry.argc_min and (argc < entry.argc_min or entry.has_fixed_arity):
-            return self._serve_checked(session, argv)
-        user = session.restricted_user
-        if user is not None and not user.allows(entry.spec, argv):
-            return self._serve_checked(session, argv)
-        if self._serving_slots is None:
-            session.slot = entry.slot(argv) if entry.may_cross_slots else _NO_KEYS
-        elif not self._serves_keys(session, entry, argv):
+        if entry is None or not self._fast_path.allows(session, entry, argv):
             return self._serve_checked(session, argv)
         if self._slot_stats.is_enabled:
             self._slot_stats.prefetch(session.slot)
@@ -167,39 +145,10 @@ class Engine:
             return self.script_calls.serve(session, entry, argv)
         return self.executor.call(session, entry, argv)
 
-    def _is_replica_read(self, session: Session, entry: CommandEntry) -> bool:
-        """Returns whether this replica can serve the request without a check for staleness or a redirect."""
-        return (
-            entry.only_reads
-            and not self._replication.is_stale
-            and (session.readonly or not session.follows_redirects)
-        )
-
-    def _accepts_writes(self) -> bool:
-        """Returns whether the node's state lets any request skip the pre-execution checks."""
-        server = self._server
-        if server.fast_path_allowed:
-            return True
-        if not server.read_fast_path_allowed or server.refuses_writes:
-            return False
-        # Only min-replicas-to-write is left. Its outcome depends on the time, so no flag can hold it.
-        return (
-            self._server.primary_side.good_replicas(self._clock.monotonic_ms())
-            >= server.options.min_replicas_to_write
-            > 0
-        )
-
     def _serve_in_transaction(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Serves a request of a client that is inside MULTI. Where the pre-execution checks can safely be
-        skipped, it queues the command or runs EXEC directly. Otherwise it falls back to _serve_checked().
-        """
+        """Queues a command or runs EXEC on the fast path."""
         server = self._server
-        if not (
-            self._accepts_writes()
-            and self._replication.primary is None
-            and (entry.is_queued or (entry.name == "exec" and self._may_run_queue(session)))
-            and (not server.near_limit or (not entry.runs_scripts and self._eviction.run()))
-        ):
+        if server.near_limit and (entry.runs_scripts or not self._eviction.run()):
             return self._serve_checked(session, argv)
         if not entry.is_queued:
             return self.executor.call(session, entry, argv)
@@ -208,41 +157,6 @@ class Engine:
         session.last_command = entry.name
         session.last_interaction_ms = self._clock.monotonic_ms()
         return self._enqueue(session, argv)
-
-    def _may_run_queue(self, session: Session) -> bool:
-        """Returns whether EXEC may skip the pre-execution checks, provided that no node-wide condition (such
-        as a pause) requires them.
-
-        Every queued command must have keys and must not run scripts. In cluster mode, this node must serve
-        the keys, and in a sharded cluster they must be in one slot. Commands without keys are excluded
-        because they may change how the client is served (ASKING, for example).
-        """
-        assert session.queue is not None
-        common = _NO_KEYS
-        for argv in session.queue:
-            entry = self._table.find(argv)
-            if entry is None or entry.runs_scripts or not entry.is_keyed:
-                return False
-            if common != _SEVERAL_SLOTS:
-                slot = entry.slot(argv)
-                if slot == _NO_KEYS:
-                    return False
-                common = merge_slots(common, slot)
-        session.slot = self._with_watched(session, common)
-        if self._serving_slots is None or common == _NO_KEYS:
-            return True
-        if common == _SEVERAL_SLOTS:
-            return not self._server.is_sharded and bool(self._serving_slots[0])
-        return bool(self._serving_slots[common])
-
-    def _with_watched(self, session: Session, slot: int) -> int:
-        """Returns the slot of a transaction, for the count of cross-slot requests. A sharded cluster could
-        not watch keys on behalf of a transaction that runs on another node.
-        """
-        if session.watched and not self._server.is_sharded:
-            for _, key in session.watched:
-                slot = merge_slots(slot, key_slot(key))
-        return slot
 
     def _enqueue(self, session: Session, argv: list[bytes]) -> Reply:
         """Queues a command for EXEC. The queue is unprocessed input, so a client whose queue exceeds
@@ -258,32 +172,6 @@ class Engine:
         )
         session.queue_failed = session.close_after_reply = True
         return NO_REPLY
-
-    def _serves_keys(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> bool:
-        """Returns whether the request can run here without the full check for a cluster redirect.
-
-        A request without keys can, unless it may write during the hand-over of migrated slots. Otherwise its
-        keys must be in one slot (but see split_reads.py), and one of these must hold:
-
-        - This node serves the slot.
-        - This node is a replica for the slot, and a READONLY client is reading.
-        - The slot is being imported and the request is RESTORE-ASKING, of which a migration sends thousands.
-
-        In an unsharded cluster all slots have the same owner, so slot 0 stands for several.
-        """
-        assert self._core is not None and self._serving_slots is not None
-        slot = session.slot = entry.slot(argv) if entry.is_keyed else _NO_KEYS
-        if slot < 0:
-            if slot == _NO_KEYS:
-                return not ((entry.writes or entry.runs_scripts) and self._server.slot_state.holds_writes)
-            if self._server.is_sharded:
-                return is_split_read(session, entry) and serves_all(self._serving_slots, argv)
-            slot = 0
-        if self._serving_slots[slot]:
-            return True
-        if session.readonly and entry.only_reads:
-            return bool(self._core.reading[slot])
-        return entry.implies_asking and self._core.slot_map.accepts_asking(slot)
 
     # The slow path
 
@@ -307,11 +195,8 @@ class Engine:
         if session in self._postponed:
             session.skips_next = suppress_reply and session.replies_on
             return LATER
-        clears_asking = session.asking and session.queue is None and argv[0].lower() != b"asking"
-        if clears_asking:
+        if session.asking and session.queue is None and argv[0].lower() != b"asking":
             session.asking = False
-        if clears_asking or suppress_reply:
-            session.refresh()
         if reply is LATER:
             session.skips_late = suppress_reply
         elif suppress_reply:
@@ -327,7 +212,7 @@ class Engine:
         entry, user = self._table.find(argv), session.restricted_user
         if entry is None or entry.name != "replconf" or session.queue is not None:
             return False
-        if not (self._server.read_fast_path_allowed and session.authenticated):
+        if not (self._fast_path.allows_reads() and session.authenticated):
             return False
         if user is not None and not user.allows(entry.spec, argv):
             return False
@@ -381,7 +266,7 @@ class Engine:
             if type(error) is ErrorReply:
                 return self._reject(session, found, error)
         if queued and (self._slot_stats.is_enabled or not self._server.is_sharded):
-            session.slot = self._with_watched(session, common_slot(keys_of(found, argv, queued)))
+            session.slot = self._fast_path.with_watched(session, common_slot(keys_of(found, argv, queued)))
         elif found.is_keyed:
             session.slot = found.slot(argv)
         if session.queue is not None and found.name not in UNQUEUED:

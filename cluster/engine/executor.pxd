@@ -31,7 +31,7 @@ cdef class Executor:
     cdef SlotStats _slot_stats
     cdef list _deferred
     cdef Session _serving, _waking
-    cdef readonly object unblocker
+    cdef readonly object unblocker, fast_path
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,

@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.failed_calls import recover
+from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
@@ -60,7 +61,8 @@ class Executor:
         self._waking: Session | None = None
         """The client whose request has woken the blocked clients that are now being served."""
         self._deferred: list[Callable[[], object]] = []
-        self.unblocker = Unblocker(server, table, self._retry_blocked, self._record_blocked)
+        self.fast_path = FastPath(server, table)
+        self.unblocker = Unblocker(server, table, self.fast_path, self._retry_blocked, self._record_blocked)
         self.ended_ns = 0
         """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
 
@@ -298,7 +300,6 @@ class Executor:
         state = (self._propagation.depth, self._serving, self._propagation.pending, self._clock.save())
         self._propagation.depth, self._serving, self._propagation.pending = 0, None, []
         self._server.scripting.is_suspended = True
-        self._server.refresh()
         return state
 
     def resume(self, state: _SavedRequest) -> None:
@@ -308,7 +309,6 @@ class Executor:
         self._propagation.depth, self._serving, self._propagation.pending, times = state
         self._clock.restore(times)
         self._server.scripting.is_suspended = False
-        self._server.refresh()
 
     # Bookkeeping
 
@@ -324,8 +324,6 @@ class Executor:
             tracking = self._server.tracking
             has_one_key = 0 < entry.first_key == entry.last_key
             tracking.remember(session, (argv[entry.first_key],) if has_one_key else entry.spec.keys(argv))
-            if tracking.exceeds(self._server.options.tracking_table_max_keys):
-                self._server.fast_path_allowed = self._server.read_fast_path_allowed = False
         if not self._propagation.depth and session.queue is None and not entry.name.startswith("client|"):
             mode.caching_override = False
 

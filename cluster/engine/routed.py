@@ -84,7 +84,6 @@ def control(server: Server, session: Session, stream: StreamState, argv: list[by
         session.asking = True
     elif kind == MULTI:
         session.queue = []
-    session.refresh()
     return NO_REPLY
 
 
@@ -128,7 +127,6 @@ def mark_rejection(server: Server, session: Session, stream: StreamState, error:
     if not (stream.halt or error.startswith(_TEMPORARY)):
         return error
     stream.halt = stream.halt or _BEHIND
-    session.refresh()
     target = ""
     if server.core is not None and error.startswith((b"MOVED ", b"ASK ")):
         slot = int(error.split()[1])

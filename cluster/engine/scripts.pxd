@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.engine.command_table cimport CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor cimport Executor
+from starling.cluster.engine.fast_path cimport FastPath
 from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.scripting.bridge cimport Bridge
@@ -26,6 +27,7 @@ cdef class ScriptCalls:
     cdef Replication _replication
     cdef CommandTable _table
     cdef dict _hot
+    cdef FastPath _fast_path
     cdef Propagation _propagation
     cdef object _retry_postponed, _start, _finish, _on_abandoned, _view
     cdef Executor _executor
@@ -52,7 +54,8 @@ cdef class ScriptCalls:
     cdef _inherit_client(self, Context ctx)
     @cython.locals(entry=CommandEntry)
     cpdef object call(self, list argv)
-    @cython.locals(argc=int, server=Server, running=RunningScript, client=Session, user=User)
+    @cython.locals(argc=int, server=Server, running=RunningScript, client=Session, user=User,
+                   fast_path_allowed=cython.bint)
     cdef object _check_command(self, CommandEntry entry, list argv)
     @cython.locals(slot=int, server=Server, client=Session)
     cdef object _check_slot(self, CommandEntry entry, list argv, RunningScript running)

@@ -91,7 +91,7 @@ class ScriptCalls:
         self._table = table
         self._hot = table.hot
         self._propagation = propagation
-        self._executor = executor
+        self._executor, self._fast_path = executor, executor.fast_path
         self._retry_postponed = retry_postponed
         self._when_idle: list[Callable[[], object]] = []
         self._slicer = TimeSlicer(server.clock.stopwatch_ns, server.host.soon)
@@ -379,9 +379,7 @@ class ScriptCalls:
         assert running is not None  # only a running script can call commands
         if running.is_read_only and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."
-        fast_path_allowed = (
-            server.fast_path_allowed and not server.near_limit and self._replication.primary is None
-        )
+        fast_path_allowed = self._fast_path.allows_writes() and not server.near_limit
         if not fast_path_allowed or (entry.writes and self._view is not None and not running.has_written):
             message = self._check_server_state(Request(server, self._session, argv, entry, []), running)
             if message is not None:

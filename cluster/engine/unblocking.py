@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from starling.cluster.engine.checks import PASS, UNBLOCKING_CHECKS, Request, redirect_error
 from starling.cluster.engine.command_table import CommandTable
+from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.routed import mark_rejection
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -35,12 +36,13 @@ class Unblocker:
         self,
         server: Server,
         table: CommandTable,
+        fast_path: FastPath,
         attempt: Callable[[Waiter, bytes], Reply],
         record: Callable[[Waiter], None],
     ) -> None:
         self._server = server
         self._waiters = server.waiters
-        self._table = table
+        self._table, self._fast_path = table, fast_path
         self._attempt = attempt
         self._record = record
 
@@ -86,9 +88,9 @@ class Unblocker:
         """Repeats the pre-execution checks whose result may have changed while the client was blocked."""
         server, session = self._server, waiter.session
         if (
-            server.fast_path_allowed
+            self._fast_path.allows_writes()
             and session.restricted_user is None
-            and not (server.near_limit or server.in_transfer or server.replication.primary)
+            and not (server.near_limit or server.in_transfer)
             and (server.core is None or server.core.serving[key_slot(waiter.keys[0])])
         ):
             return PASS

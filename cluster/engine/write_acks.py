@@ -375,16 +375,11 @@ class WriteAcks:
             self._had_aof_ms = now_ms
         is_new = now_ms - since_ms < options.cluster_write_acks_timeout_ms
         self._server.awaits_in_sync_replicas = lacks and is_new
-        self._refuse_writes(lacks)
+        self._server.lacks_in_sync_replicas = lacks
         if self._waiting:
             if not self.is_on:  # No ack is counted any more, so these replies would time out.
                 self.acknowledged = self.confirmed = self._replication.offset
             self.release()
-
-    def _refuse_writes(self, lacks: bool) -> None:
-        if lacks != self._server.lacks_in_sync_replicas:
-            self._server.lacks_in_sync_replicas = lacks
-            self._server.refresh()
 
     def role_changed(self, now_ms: int) -> None:
         """Resets the state after a promotion or demotion. Replies that still wait become errors."""

@@ -16,22 +16,22 @@ class ImportStage:
 
     def __init__(self, replicated: ReplicatedSlots, write: Callable[[SlotRecord], None]) -> None:
         self._write = write
-        self._replicated = replicated
+        self.replicated = replicated
         self.importer = (0, "")
         """The ID of the client that started the import on this node, and the replication ID at that time."""
 
     @property
     def name(self) -> str:
-        return self._replicated.import_stage
+        return self.replicated.import_stage
 
     def is_importer(self, session_id: int) -> bool:
         """Returns whether a client has started the unfinished import."""
         return bool(self.name) and self.importer[0] == session_id
 
     def publish(self, name: str) -> None:
-        """The caller must then call Server.refresh()."""
+        """The caller must then call Server.refresh(), which stops or resumes expiry."""
         self._write(SlotRecord(import_stage=name))
 
     def apply(self, record: SlotRecord) -> None:
         if record.import_stage is not None:
-            self._replicated.set_import_stage(record.import_stage)
+            self.replicated.set_import_stage(record.import_stage)

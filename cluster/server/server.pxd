@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.memory_accounting cimport MemoryAccounting
 from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.scripting cimport Scripting
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.keyspace_events cimport KeyspaceEvents
@@ -27,19 +28,20 @@ cdef class Server:
     cdef public TrackingTable tracking
     cdef public Monitors monitors
     cdef public MemoryAccounting memory
+    cdef public Scripting scripting
     cdef public PubSub pubsub
     cdef public SlotStats slot_stats
-    cdef public object options, core, statistics, scripting, lazy_free, host, runner, slot_state, random
+    cdef public object options, core, statistics, lazy_free, host, runner, slot_state, random
     cdef public object users, maintenance, primary_side, replica_side
-    cdef public dict sessions
+    cdef public dict sessions, pauses
     cdef public list databases
-    cdef public bint exports_slots, is_oom, is_sharded, refuses_writes
-    cdef public bint _loading
+    cdef public bint exports_slots, is_oom, is_sharded, lacks_shared_state
+    cdef public bint is_loading
     cdef public set in_transfer
     cdef public long long dirty
-    cdef public long long slow_threshold_usec
+    cdef public long long slow_threshold_usec, min_replicas, tracked_keys_max
     cdef public object health, sickness, tls_reload_error
-    cdef public bint fast_path_allowed, read_fast_path_allowed, near_limit, save_failed, lacks_in_sync_replicas, awaits_in_sync_replicas
+    cdef public bint near_limit, save_failed, lacks_in_sync_replicas, awaits_in_sync_replicas
     cdef dict __dict__
     cdef object __weakref__
 

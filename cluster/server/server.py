@@ -153,17 +153,14 @@ class Server:
     - `near_limit` is true while memory use is close to `maxmemory`. A write must then first call
       `perform_evictions`, which returns False if it cannot free enough memory. `is_oom` keeps that outcome
       for scripts, because nothing may be evicted inside a request.
-    - `fast_path_allowed` is true while no server-wide condition requires the pre-execution checks.
-      `read_fast_path_allowed` is the same for requests that do not write. Call `refresh()` after changing any
-      state that these flags depend on.
+    - `lacks_shared_state` is true while this node may have missed a change of the shared users or settings.
+    - `pauses` has, by reason, whether a client pause includes reads, and when it ends.
     - `lacks_in_sync_replicas` is true while fewer replicas are in sync than `cluster-write-acks` requires. If
       `awaits_in_sync_replicas` is true as well, more are expected shortly, so writes wait instead of failing.
     """
 
     # Without __slots__, CPython uses a slower dict lookup for objects with more than 30 attributes.
     __slots__ = (
-        "_loading",
-        "_pauses",
         "_pauses_expiry",
         "acl_log",
         "active_expiry",
@@ -179,28 +176,29 @@ class Server:
         "dirty",
         "events",
         "exports_slots",
-        "fast_path_allowed",
         "faults",
         "health",
         "host",
         "in_transfer",
+        "is_loading",
         "is_oom",
         "is_sharded",
         "lacks_in_sync_replicas",
+        "lacks_shared_state",
         "lazy_free",
         "maintenance",
         "memory",
+        "min_replicas",
         "monitors",
         "near_limit",
         "options",
+        "pauses",
         "perform_evictions",
         "plain_bytes",
         "primary_side",
         "publications",
         "pubsub",
         "random",
-        "read_fast_path_allowed",
-        "refuses_writes",
         "replica_side",
         "replication",
         "runner",
@@ -217,6 +215,7 @@ class Server:
         "started_ms",
         "statistics",
         "tls_reload_error",
+        "tracked_keys_max",
         "tracking",
         "ttl_samples",
         "users",
@@ -281,21 +280,20 @@ class Server:
             self.buffer_bytes,
         )
         self.perform_evictions: Callable[[], bool]
+        self.slow_threshold_usec = self.min_replicas = self.tracked_keys_max = 0
         self._init_conditions()
-        self.slow_threshold_usec = 0
-        self._loading = False
-        # True while a replica serves old data while it loads a full sync (repl-diskless-load swapdb).
-        self.async_loading = False
-        self._pauses: dict[str, tuple[bool, int]] = {}
-        self._pauses_expiry = False
 
     def _init_conditions(self) -> None:
+        self.is_loading = False
+        # True while a replica serves old data while it loads a full sync (repl-diskless-load swapdb).
+        self.async_loading = False
+        self.pauses: dict[str, tuple[bool, int]] = {}
+        self._pauses_expiry = False
         self.near_limit = self.is_oom = self.save_failed = False
         self.health, self.sickness = NodeHealth.OK, ""
         self.tls_reload_error = ""
         """Why the TLS files on disk are not in use, or ""."""
-        self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.refuses_writes = False
-        self.fast_path_allowed = self.read_fast_path_allowed = True
+        self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.lacks_shared_state = False
 
     def _build_client_state(self) -> None:
         """Creates the tables of what clients watch, wait for, subscribe to and may do."""
@@ -324,11 +322,11 @@ class Server:
     @property
     def loading(self) -> bool:
         """Whether data is being loaded. Most requests get a LOADING error until it is done."""
-        return self._loading
+        return self.is_loading
 
     @loading.setter
     def loading(self, value: bool) -> None:
-        self._loading = value
+        self.is_loading = value
         self.refresh()
 
     def pubsub_of(self, session: Session) -> PubSub:
@@ -347,7 +345,6 @@ class Server:
         session.user = user.name.decode("utf-8", "surrogateescape")
         session.logged_in = session.authenticated = is_logged_in
         session.restricted_user = user.restricted_user
-        session.refresh()
 
     def is_protected(self) -> bool:
         """Whether protected mode restricts clients to this machine: it is enabled and there is no
@@ -382,7 +379,6 @@ class Server:
                 continue
             session.restricted_user = user.restricted_user
             session.authenticated = session.logged_in or self.users.default.is_open
-            session.refresh()
 
     def _adopt_member_links(self) -> None:
         """Gives the members' own user to links that were opened with `masterauth` before that user existed.
@@ -505,7 +501,7 @@ class Server:
         """Pauses clients until `until_ms` (monotonic): all requests if `everything` is set, otherwise only
         writes. Pauses with different values of `reason` ("client", "failover", "shutdown") are independent.
         """
-        self._pauses[reason] = (everything, until_ms)
+        self.pauses[reason] = (everything, until_ms)
         # A transaction or script that is running may still write, so it must still delete expired keys.
         self.runner.after_request(self._pause_expiry)
 
@@ -515,7 +511,7 @@ class Server:
 
     def extend_pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
         """Like pause(), but never shortens or weakens an existing pause that has the same reason."""
-        everything_before, before_ms = self._pauses.get(reason, (False, 0))
+        everything_before, before_ms = self.pauses.get(reason, (False, 0))
         if before_ms > self.clock.monotonic_ms():
             everything, until_ms = everything or everything_before, max(until_ms, before_ms)
         self.pause(reason, until_ms, everything=everything)
@@ -524,23 +520,23 @@ class Server:
         """Ends the client pause that was started with this `reason` ("client", "failover" or "shutdown").
         Other pauses stay in effect.
         """
-        self._pauses.pop(reason, None)
+        self.pauses.pop(reason, None)
         self.refresh()
 
     def is_paused_for(self, reason: str) -> bool:
-        return reason in self._pauses
+        return reason in self.pauses
 
     def paused(self, *, writes: bool) -> bool:
         """Returns whether a client pause (as by CLIENT PAUSE) currently applies to writes, or to reads if
         `writes` is false.
         """
-        if not self._pauses:
+        if not self.pauses:
             return False
         now_ms = self.clock.monotonic_ms()
-        if any(until_ms <= now_ms for _, until_ms in self._pauses.values()):
+        if any(until_ms <= now_ms for _, until_ms in self.pauses.values()):
             # Expiry must resume with the writes. Otherwise they would replace expired keys without a DEL.
             self.refresh()
-        return any(writes or everything for everything, _ in self._pauses.values())
+        return any(writes or everything for everything, _ in self.pauses.values())
 
     def waiting_bytes(self) -> int:
         """Returns the bytes held for peers, clients and the AOF that do not count toward `maxmemory`.
@@ -593,8 +589,8 @@ class Server:
         return bool(self.options.maxmemory) and not (is_replica and self.options.replica_ignore_maxmemory)
 
     def refresh(self) -> None:
-        """Drops client pauses that have ended, then recomputes whether requests may skip the pre-execution
-        checks and whether expired keys may be deleted.
+        """Drops client pauses that have ended, samples the memory use, copies the directives that every
+        request needs, and decides whether expired keys may be deleted.
 
         Expired keys must not be deleted in these cases:
 
@@ -606,7 +602,7 @@ class Server:
         - While a restarted primary may yet be replaced. It would have writes that its successor lacks.
         """
         now_ms = self.clock.monotonic_ms()
-        self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}
+        self.pauses = {why: pause for why, pause in self.pauses.items() if pause[1] > now_ms}
         options = self.options
         self.near_limit = (
             self.limits_memory() and self.memory.limited_bytes() + MEMORY_MARGIN_BYTES > options.maxmemory
@@ -614,29 +610,17 @@ class Server:
         if not self.near_limit:
             self.is_oom = False
             self.statistics.exceeds_memory(exceeds=False, now_ms=now_ms)
-        self.read_fast_path_allowed = not (
-            self._loading
-            or self.scripting.is_suspended
-            or self._pauses
-            or (self.core is not None and self.core.local_copy.is_comparing_data)
-            or (self.sharing is not None and self.sharing.is_stale)
-            or self.save_failed  # PING must fail too
-            or self.aof_buffer.error
-            or self.tracking.exceeds(options.tracking_table_max_keys)
-        )
-        self.refuses_writes = bool(self.lacks_in_sync_replicas or self.import_stage.name)
-        self.fast_path_allowed = self.read_fast_path_allowed and not (
-            self.refuses_writes or options.min_replicas_to_write
-        )
+        self.min_replicas = options.min_replicas_to_write
+        self.tracked_keys_max = options.tracking_table_max_keys
         self.slow_threshold_usec = slow_threshold_usec(options)
         self.slot_stats.enable(
             self.core is not None
             and (options.cluster_balance == "load" or not {"cpu", "net"}.isdisjoint(options.slot_metrics()))
         )
-        self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
+        self.replication.offset_frozen = not self.pauses.keys().isdisjoint(("failover", "shutdown"))
         is_replica = self.replication.primary is not None
-        self._pauses_expiry = self._pauses_expiry and bool(self._pauses)
-        deletes = not (is_replica or self._pauses_expiry or self._loading or self.import_stage.name)
+        self._pauses_expiry = self._pauses_expiry and bool(self.pauses)
+        deletes = not (is_replica or self._pauses_expiry or self.is_loading or self.import_stage.name)
         deletes = deletes and self.replication.pinned is None
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)

@@ -21,7 +21,6 @@ class Monitors:
     def add(self, session: Session) -> None:
         """Puts a client into MONITOR mode, in which it can no longer access the keyspace."""
         session.monitors = True
-        session.refresh()
         self.sessions[session] = None
 
     def forget(self, session: Session) -> None:

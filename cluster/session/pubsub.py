@@ -160,7 +160,6 @@ class PubSub:
         if session.has_deferred_pushes or self.awaits_reply(session):
             self.deferred.append((session, message))
             session.has_deferred_pushes = True
-            session.refresh()
         else:
             session.deliver(message)
 
@@ -169,7 +168,6 @@ class PubSub:
         deferred, self.deferred = self.deferred, []
         for session, message in deferred:
             session.has_deferred_pushes = False
-            session.refresh()
             session.deliver(message)
 
 
@@ -191,4 +189,3 @@ def _update_kind(session: Session) -> None:
     if session.kind in (Kind.NORMAL, Kind.PUBSUB):
         is_subscribed = session.channels or session.patterns or session.shard_channels
         session.kind = Kind.PUBSUB if is_subscribed else Kind.NORMAL
-        session.refresh()

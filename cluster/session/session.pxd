@@ -11,9 +11,9 @@ cdef class Connection:
 
 @cython.final
 cdef class Session:
-    cdef public object id, address, local_address, origin, deliver, close, created_ms
+    cdef public object id, address, local_address, origin, plain_origin, stream, deliver, close, created_ms
     cdef public object name, lib_name, lib_version, user, restricted_user, kind, tracking, waiting, last_command
-    cdef public bint logged_in, authenticated, fast_path_allowed, asking, readonly, queue_failed, watch_broken, replies_on
+    cdef public bint logged_in, authenticated, asking, readonly, queue_failed, watch_broken, replies_on
     cdef public bint skips_next, skips, skips_late, no_evict, no_touch, monitors, has_deferred_pushes
     cdef public bint close_after_reply, follows_redirects
     cdef public int protocol, database, slot
@@ -25,7 +25,6 @@ cdef class Session:
     cdef public object context, rejection
     cdef object __weakref__
 
-    cpdef refresh(self)
     cpdef detach(self)
     cpdef finish(self, object reply)
     cpdef enqueue(self, list argv)

@@ -11,7 +11,7 @@ from typing import Any
 
 from starling.cluster.session.acl.user import User
 from starling.cluster.session.waits import Wait
-from starling.cluster.spec.client_origin import PLAIN_ORIGIN
+from starling.cluster.spec.client_origin import PLAIN_ORIGIN, StreamState
 from starling.protocol.resp.types import NO_REPLY, Reply
 
 SCRIPT_ADDRESS = "?:0"
@@ -36,10 +36,6 @@ class Kind(Enum):
     PUBSUB = "pubsub"
     MIGRATION = "migration"
     """The other primary of an atomic slot migration."""
-
-
-_NORMAL = Kind.NORMAL
-"""Cached because looking up an enum member costs as much as looking up a key."""
 
 
 def _ignore(_reply: Reply) -> None:
@@ -107,8 +103,7 @@ class TrackingMode:
 class Session:
     """The state of one client, like the `client` struct in Redis.
 
-    - `fast_path_allowed` is true while nothing about this client requires the pre-execution checks. Call
-      `refresh()` after changing any field that it depends on.
+    - `plain_origin` is the last `origin` that FastPath has found to need no checks, and `stream` its stream.
     - `deliver(value)` sends a push message. `finish()` sends the delayed reply to a blocked or postponed
       request.
     - `context` is the Context passed to this client's command handlers. It is set by Sessions.open().
@@ -137,7 +132,6 @@ class Session:
         "created_ms",
         "database",
         "deliver",
-        "fast_path_allowed",
         "follows_redirects",
         "has_deferred_pushes",
         "id",
@@ -154,6 +148,7 @@ class Session:
         "no_touch",
         "origin",
         "patterns",
+        "plain_origin",
         "protocol",
         "queue",
         "queue_failed",
@@ -167,6 +162,7 @@ class Session:
         "skips_late",
         "skips_next",
         "slot",
+        "stream",
         "tracking",
         "unshared_changes",
         "user",
@@ -206,7 +202,6 @@ class Session:
         self.database = database
         self.kind = kind
         self.slot = NO_KEYS
-        self.fast_path_allowed = True
         self.asking = False
         self.readonly = False
         self.queue: list[list[bytes]] | None = None
@@ -230,31 +225,13 @@ class Session:
         self.last_interaction_ms = 0
         self.write_offset = self.queued_bytes = 0
         self.rejection: Reply = None
-        self.origin = PLAIN_ORIGIN
+        self.origin = self.plain_origin = PLAIN_ORIGIN
+        self.stream: StreamState | None = None
         self.connection = _NO_CONNECTION
         self.channels: set[bytes] = set()
         self.patterns: set[bytes] = set()
         self.shard_channels: set[bytes] = set()
         self.context: Any = None
-
-    def refresh(self) -> None:
-        """Recomputes `fast_path_allowed`, which says whether this client's requests may skip the
-        pre-execution checks. Call it after changing the client's authentication, type or a mode such as
-        ASKING.
-        """
-        stream = self.origin.stream
-        self.fast_path_allowed = (
-            self.authenticated
-            and not self.asking
-            and self.replies_on
-            and not self.skips_next
-            and self.kind is _NORMAL
-            and not self.monitors
-            and not self.has_deferred_pushes
-            and not self.origin.is_sentinel
-            and self.origin.router is None
-            and (stream is None or not (stream.halt or stream.slots))
-        )
 
     def detach(self) -> None:
         """Drops the references to a closed connection. Replies that arrive later are discarded."""

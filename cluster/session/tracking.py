@@ -190,7 +190,6 @@ class TrackingTable:
     def _defer(self, session: Session, mode: TrackingMode, keys: Reply) -> None:
         self._deferred.append((session, mode, keys))
         session.has_deferred_pushes = True
-        session.refresh()
 
     def flushed(self) -> None:
         """Sends every tracking client the null invalidation that follows FLUSHALL or FLUSHDB."""
@@ -208,7 +207,6 @@ class TrackingTable:
         deferred, self._deferred = self._deferred, []
         for session, mode, keys in deferred:
             session.has_deferred_pushes = False
-            session.refresh()
             if session.id in self._sessions:  # even if the client has since turned tracking off
                 self._send(session, keys, session.tracking or mode)
 

@@ -24,6 +24,7 @@ from starling.tools.sim.nodes.network import Conditions, Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.propagation.contents import LIBRARY, contents, difference
 from tests.propagation.histories import MODES, History, Step
+from tests.support.fast_path import skipped_checks
 
 KEY_BYTES = 200
 TIMEOUT_MS = 60_000
@@ -57,9 +58,11 @@ class Differs(Exception):
 
 
 class Client:
-    """A connection that sends requests without waiting, and ignores the replies."""
+    """A connection that sends requests without waiting, and checks the fast path after each reply."""
 
-    def __init__(self) -> None:
+    def __init__(self, host: SimHost, skipped: list[str]) -> None:
+        self._host, self._skipped = host, skipped
+        self.requests: list[list[bytes]] = []
         self.is_closed = False
         self._link = None
         self._unsent = b""
@@ -75,7 +78,10 @@ class Client:
         link.write(self._unsent)
 
     def received(self, _data: bytes) -> None:
-        pass
+        server, address = self._host.node.server, "{}:{}".format(*self._link.local_address)
+        for session in server.sessions.values():
+            if session.address == address:
+                self._skipped += skipped_checks(server, session, *self.requests)
 
     def closed(self, _reason: str) -> None:
         self.is_closed = True
@@ -103,6 +109,7 @@ class Run:
         self._outsider.node.server.active_expiry = False
         self._primary = self._hosts[0]
         self._clients: dict[tuple[int, SimHost], Client] = {}
+        self._skipped: list[str] = []
         self._export: ExportJob | None = None
         self._allows_hand_over = False
         self._handed_over: tuple[int, dict] = 0, {}
@@ -130,6 +137,7 @@ class Run:
             for step in self._history.steps:
                 self.steps_done += 1
                 getattr(self, step.action)(step)
+                assert not self._skipped, self._skipped
             self.simulation.run_for(300)
             self._settle()
             self.compare(Step("compare"))
@@ -197,12 +205,12 @@ class Run:
     def _send(self, number: int, host: SimHost, step: Step) -> None:
         client = self._clients.get((number, host))
         if client is None or client.is_closed:
-            client = self._clients[number, host] = Client()
+            client = self._clients[number, host] = Client(host, self._skipped)
             self._cluster.connect(host.host, client)
-        requests = (
+        client.requests = [
             [self._resolve(arg) if arg[:1] == b"@" else arg for arg in each] for each in step.requests
-        )
-        client.send(b"".join(map(encode_command, requests)))
+        ]
+        client.send(b"".join(map(encode_command, client.requests)))
         self.counts["requests"] += len(step.requests)
 
     def _resolve(self, arg: bytes) -> bytes:

@@ -98,7 +98,7 @@ def late_expiry(monkeypatch) -> None:
 
     def paused(server, *, writes):
         return any(
-            end_ms > server.clock.now_ms and (writes or all_) for all_, end_ms in server._pauses.values()
+            end_ms > server.clock.now_ms and (writes or all_) for all_, end_ms in server.pauses.values()
         )
 
     monkeypatch.setattr(Server, "paused", paused)

@@ -124,7 +124,6 @@ def client_reply(ctx: Context, mode: bytes) -> Reply:
     else:
         session.replies_on = mode == b"ON"
         session.skips = False
-    session.refresh()
     return OK if mode == b"ON" else NO_REPLY
 
 

@@ -324,7 +324,6 @@ def readonly(ctx: Context) -> Reply:
     if not ctx.session.follows_redirects:
         _require_cluster(ctx)
     ctx.session.readonly = True
-    ctx.session.refresh()
     return OK
 
 
@@ -334,7 +333,6 @@ def readwrite(ctx: Context) -> Reply:
     if not ctx.session.follows_redirects:
         _require_cluster(ctx)
     ctx.session.readonly = False
-    ctx.session.refresh()
     return OK
 
 
@@ -343,5 +341,4 @@ def asking(ctx: Context) -> Reply:
     """Lets this connection's next command access a slot that is being imported."""
     _require_cluster(ctx)
     ctx.session.asking = True
-    ctx.session.refresh()
     return OK

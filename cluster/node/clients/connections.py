@@ -139,7 +139,6 @@ class ClientConnection(WaitingConnection):
             self._requests.reader.on_pipeline = context.prefetch_keys
         else:
             self._router.open(session, link, stall_check, self.run)
-        session.refresh()
         clients.connections[session.id] = self
         self._update_login()
         if clients.memory.limit_bytes:

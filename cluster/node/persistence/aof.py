@@ -477,7 +477,6 @@ class AofWriter:
     def _publish_error(self) -> None:
         """Makes the server reject writes for as long as there is an AOF write or fsync error."""
         self._aof_buffer.error = self._write_error or self._sync_error or self.drop_reason
-        self._server.refresh()
 
     # Cron
 

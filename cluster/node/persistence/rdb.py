@@ -461,7 +461,6 @@ class RdbPersistence:
         self._server.save_failed = (
             not self.last_ok and options.stop_writes_on_bgsave_error and bool(options.save)
         )
-        self._server.refresh()
 
     def _saved(self, dirty: int, number: int) -> None:
         self.saved_snapshot = max(self.saved_snapshot, number)

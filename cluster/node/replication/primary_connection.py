@@ -275,7 +275,7 @@ class PrimaryConnection:
         self._traffic.count_primary_read(len(data))
         if self._over or self.is_stopped:
             return
-        if self._buffer is None and self._server.read_fast_path_allowed:  # There is no pause and no script.
+        if self._buffer is None and not (self._server.pauses or self._server.scripting.is_suspended):
             self._take(data)
             return
         if self._server.is_paused_for("client") and self._link is not None and holds_stream(self._host):

@@ -375,7 +375,6 @@ class ReplicaLinks:
         if kind == "PSYNC":
             self._host.log("notice", reason)
         session.kind = Kind.REPLICA
-        session.refresh()
         had_backlog = replication.backlog is not None
         self._primary_side.attach(channel.replica, self._host.world.now_ms())
         if not had_backlog:
@@ -432,7 +431,6 @@ class ReplicaLinks:
         if main is None:
             return ErrorReply(f"ERR Unrecognized RDB client id: {second.replica.main_session_id}".encode())
         session.kind = Kind.REPLICA
-        session.refresh()
         self._sync_sender.add_rdb_channel(main, second.connection)
         return NO_REPLY
 

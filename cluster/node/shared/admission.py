@@ -77,7 +77,6 @@ class ClientAdmission:
         self._world = world
         self._server = server
         self._core = core
-        self.is_active = False
         self._since_ms = self._started_ms = world.now_ms()
         self._trusted_id = 0
         """The highest ID of the clients that connected while the node was up to date."""
@@ -85,26 +84,24 @@ class ClientAdmission:
         """By client ID and user, the passwords that were accepted since then."""
 
     def begin(self) -> None:
-        if not self.is_active:
-            self.is_active, self._since_ms = True, self._world.now_ms()
+        if not self._server.lacks_shared_state:
+            self._server.lacks_shared_state, self._since_ms = True, self._world.now_ms()
             had_state = self._core.members.others and self._core.shared.content.version
             self._trusted_id = max(self._server.sessions, default=0) if had_state else 0
-            self._server.refresh()
 
     def restart_wait(self) -> None:
         """Called while the node cannot ask the others yet."""
         self._since_ms = self._world.now_ms()
 
     def end(self) -> None:
-        if self.is_active:
-            self.is_active = False
+        if self._server.lacks_shared_state:
+            self._server.lacks_shared_state = False
             self._logins.clear()
-            self._server.refresh()
             self._server.runner.retry_soon()
 
     def log_out(self, names: Collection[str]) -> None:
         """Ends the logins that were made with outdated passwords of these users, or without one."""
-        if not self.is_active:
+        if not self._server.lacks_shared_state:
             return
         for session in list(self._server.sessions.values()):
             if session.user in names and session.origin.stream is None and not self._is_still_valid(session):

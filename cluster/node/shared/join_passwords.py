@@ -139,8 +139,8 @@ class JoinPasswords:
         If nothing suggests a shared password, that ends after CLIENT_WAIT_MS, so that nodes can still join a
         cluster that has lost its majority.
         """
-        core, sharing = self._core, self._server.sharing
-        if sharing is None or not (sharing.is_stale and core.management.cluster_id):
+        core = self._core
+        if not (self._server.lacks_shared_state and core.management.cluster_id):
             self._stale_since_ms = None
             return False
         if self._stale_since_ms is None:

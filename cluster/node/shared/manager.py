@@ -67,7 +67,6 @@ def _logins(rules: bytes | None) -> set[bytes]:
 def _close_after_reply(session: Session) -> None:
     session.close_after_reply = True
     session.logged_in = session.authenticated = False
-    session.refresh()
 
 
 class SharedManager:
@@ -157,7 +156,7 @@ class SharedManager:
             self._apply([key for key in self._failures if key[0] == Kind.DIRECTIVE])
             if self._is_unsaved:
                 self._save()
-            if not self._submitter.queue and not self.is_stale:
+            if not self._submitter.queue and not self._server.lacks_shared_state:
                 plan = partial(self._plan_adoption, self._local_directives())
                 self._submitter.submit(None, plan, lambda _reply: None)
                 self._first_aid.store()
@@ -334,10 +333,6 @@ class SharedManager:
             self._core.execute(self._world.now_ms(), report)
 
     # Called by commands
-
-    @property
-    def is_stale(self) -> bool:
-        return self._admission.is_active
 
     def check_request(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
         return self._admission.check(session, spec, argv)

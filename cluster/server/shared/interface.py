@@ -23,10 +23,6 @@ class Difference(NamedTuple):
 
 
 class Sharing(Protocol):
-    @property
-    def is_stale(self) -> bool:
-        """Whether this node may have missed a change, so that each request must pass check_request()."""
-
     def check_request(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
         """Returns None, LATER or an error, as a pre-execution check does."""
 

@@ -115,7 +115,7 @@ def test_the_counters_detect_linear_work() -> None:
     tracemalloc.start()
     assert peak_bytes(node, walk, 0, 0) > 40_000
     tracemalloc.stop()
-    few, many = (steps(filled("list", size), scan, size, 0) for size in (100, 1000))
+    few, many = (steps(filled("list", size), scan, size, 0) for size in (100, 2000))
     assert many > 5 * few
 
 

@@ -5,6 +5,7 @@ from typing import cast
 import pytest
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.count import Count
 from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.cluster.engine.checks import keys_of
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
@@ -29,6 +30,7 @@ class FakeCore:
         self.own_migrations = {}
         self.replicated = ReplicatedSlots()
         self.is_ok, self.is_comparing_data = True, False
+        self.inputs = Count()
         self.routed: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"
 
@@ -86,7 +88,6 @@ def test_a_migrating_slot_counts_missing_keys_once_each() -> None:
 def test_asking_applies_to_one_request() -> None:
     harness, core = clustered()
     harness.client.session.asking = True
-    harness.client.session.refresh()
     harness.call("GET", FOREIGN)
     harness.call("GET", FOREIGN)
     assert [route_args["asking"] for route_args in core.routed] == [True, False]

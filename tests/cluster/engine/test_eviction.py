@@ -9,6 +9,7 @@ from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.table import Slot
 from starling.protocol.resp.types import NULL_ARRAY, OK
+from tests.support.fast_path import takes_fast_path
 from tests.support.local import Local
 
 OOM = b"OOM command not allowed when used memory > 'maxmemory'."
@@ -168,7 +169,7 @@ def test_far_below_maxmemory_requests_skip_the_memory_check() -> None:
     local = limited("allkeys-lru", 1)
     local.call("CONFIG", "SET", "maxmemory", "10gb")
     assert not local.server.near_limit
-    assert local.server.fast_path_allowed
+    assert takes_fast_path(local.server, local.session)
 
 
 def test_nothing_is_evicted_while_a_file_is_loaded() -> None:

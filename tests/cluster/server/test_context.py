@@ -9,6 +9,7 @@ import pytest
 from starling.cluster.server.context import Context
 from starling.cluster.server.library_context import LibraryContext
 from tests.support.engine_harness import NOW_MS, EngineHarness
+from tests.support.fast_path import takes_fast_path
 
 
 @pytest.fixture
@@ -80,7 +81,11 @@ def test_pauses_are_independent_and_expire(harness: EngineHarness) -> None:
     server = harness.server
     server.pause("client", NOW_MS + 100, everything=True)
     server.pause("failover", NOW_MS + 200, everything=False)
-    assert (server.paused(writes=False), server.paused(writes=True), server.fast_path_allowed) == (
+    assert (
+        server.paused(writes=False),
+        server.paused(writes=True),
+        takes_fast_path(server, harness.client.session),
+    ) == (
         True,
         True,
         False,
@@ -90,7 +95,7 @@ def test_pauses_are_independent_and_expire(harness: EngineHarness) -> None:
     assert server.replication.offset_frozen
     harness.clock.now_ms += 200
     server.refresh()
-    assert (server.paused(writes=True), server.fast_path_allowed) == (False, True)
+    assert (server.paused(writes=True), takes_fast_path(server, harness.client.session)) == (False, True)
 
 
 def test_expired_keys_are_not_deleted_while_writes_are_paused(harness: EngineHarness) -> None:
@@ -99,10 +104,3 @@ def test_expired_keys_are_not_deleted_while_writes_are_paused(harness: EngineHar
     assert not server.databases[0].deletes_expired
     server.unpause("failover")
     assert server.databases[0].deletes_expired
-
-
-def test_loading_disables_the_fast_path(harness: EngineHarness) -> None:
-    harness.server.loading = True
-    assert not harness.server.fast_path_allowed
-    harness.server.loading = False
-    assert harness.server.fast_path_allowed

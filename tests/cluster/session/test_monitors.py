@@ -19,7 +19,7 @@ def test_a_monitor_receives_requests_until_it_is_removed() -> None:
     monitors.add(monitor)
     monitors.show(1_500_000_000_000_042, client, [b"GET", b"k"])
     assert got == [b'1500000000.000042 [3 10.0.0.1:5] "GET" "k"']
-    assert not monitor.fast_path_allowed
+    assert monitor.monitors
     monitors.forget(monitor)
     monitors.show(1, client, [b"PING"])
     assert len(got) == 1

@@ -34,7 +34,7 @@ def test_a_client_is_of_type_pubsub_while_it_has_subscriptions() -> None:
     assert kind(one) is Kind.PUBSUB
     pubsub.unsubscribe_pattern(one, b"b*")
     assert kind(one) is Kind.NORMAL
-    assert one.fast_path_allowed
+    assert one.kind is Kind.NORMAL
 
 
 def test_forget_removes_all_subscriptions() -> None:

@@ -147,7 +147,6 @@ class ExportJob(Job):
         connection.session.kind = Kind.MIGRATION
         # The token proves membership, so from here on no change of the ACL users interrupts the move.
         connection.session.restricted_user = self._server.users.member.user
-        connection.session.refresh()
         self._server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._heard_ms = self._sent_ms = self._world.now_ms()
         self._enter(TaskState.SNAPSHOT)

@@ -178,12 +178,10 @@ class Job(ABC):
 
     def _keep_waiting(self, caller: ClientConnection) -> None:
         self._caller, caller.session.kind = caller, Kind.MIGRATION
-        caller.session.refresh()
 
     def _answer_caller(self, error: str) -> None:
         caller, self._caller = self._caller, None
         if caller is not None:
             if caller.session.kind is Kind.MIGRATION:
                 caller.session.kind = Kind.NORMAL
-                caller.session.refresh()
             caller.write(f"-{error}\r\n".encode() if error else b"+OK\r\n")

@@ -110,7 +110,7 @@ class RoutedClient(RequestRouter):
         session, server, entry = self.session, self._server, self._shared.ordinary.get(argv[0])
         if entry is None or not (self._is_plain and session.authenticated and entry.can_run(len(argv))):
             return False
-        if not server.read_fast_path_allowed and server.sharing is not None and server.sharing.is_stale:
+        if server.lacks_shared_state and server.sharing is not None:
             return False
         user = session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):

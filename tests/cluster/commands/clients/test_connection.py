@@ -5,6 +5,7 @@ import pytest
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.types import LATER, OK, Verbatim
 from tests.support.engine_harness import Client, EngineHarness
+from tests.support.fast_path import takes_fast_path
 
 
 def text(reply: object) -> str:
@@ -42,7 +43,11 @@ def test_reset_restores_the_initial_connection_state(harness: EngineHarness) -> 
     assert harness.call("RESET") == b"RESET"
     session = harness.client.session
     assert (session.protocol, session.name, session.database, session.queue) == (2, b"", 0, None)
-    assert (session.channels, session.watched, session.fast_path_allowed) == (set(), {}, True)
+    assert (session.channels, session.watched, takes_fast_path(session.context.server, session)) == (
+        set(),
+        {},
+        True,
+    )
     harness.call("SET", "k", "v")
     assert len(harness.server.databases[0]) == 1
 

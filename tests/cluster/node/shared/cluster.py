@@ -73,4 +73,4 @@ class Sharing(Unsharded):
         self.settle()
 
     def _is_settled(self, host):
-        return super()._is_settled(host) and not host.node.cluster.shared.is_stale
+        return super()._is_settled(host) and not host.node.server.lacks_shared_state
