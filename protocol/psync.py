@@ -16,9 +16,9 @@ from __future__ import annotations
 from io import BytesIO
 
 from starling.protocol.position import Ancestors, Position, parse_position
-from starling.protocol.resp.fast_reader import read_plain
+from starling.protocol.resp.fast_reader import joined, read_plain
 from starling.protocol.resp.large_bulks import IncomingBulk, is_large
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
 from starling.protocol.reused_lists import take_last
 from starling.protocol.values import value
@@ -171,6 +171,10 @@ class CommandStream:
         self._parsed: list[list[bytes]] = []
         self._whole: list[list[bytes]] = []
         """Like `_parsed`, in reverse order, the commands that never entered `_data`. They come first."""
+        self._read, self._read_at = b"", 0
+        """The bytes of those commands, and where the next one starts."""
+        self.is_canonical = False
+        """Whether the last raw bytes are known to be what encode_command() would return."""
         self._args: list[bytes] = []
         self._args_bytes = 0
         """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
@@ -191,6 +195,7 @@ class CommandStream:
         if not self._data and not self._whole and not is_large(len(data)):
             end = read_plain(data, 0, self._whole)
             self._whole.reverse()
+            self._read, self._read_at = data if end else b"", 0
             if end == len(data):
                 return
             data = data[end:]
@@ -201,17 +206,22 @@ class CommandStream:
 
     def next(self) -> tuple[list[bytes], bytes] | None:
         """Returns the next command and its raw bytes, or None if it is incomplete. Raises PsyncError."""
+        self.is_canonical = True
         if self._whole:
-            argv = take_last(self._whole)
-            return argv, encode_command(argv)
+            argv, read, start = take_last(self._whole), self._read, self._read_at
+            self._read_at += command_bytes(argv)
+            if not self._whole:
+                self._read = b""
+            is_all = self._read_at - start == len(read)
+            return argv, read if is_all else joined(read, start, self._read_at, b"", 0)
         if self._parsed:
-            argv = self._parsed.pop()
-            raw = encode_command(argv)
-            self._at += len(raw)
-            return argv, raw
-        start = self._at
-        if start == len(self._data):
-            return None
+            argv, start = self._parsed.pop(), self._at
+            self._at += command_bytes(argv)
+            return argv, joined(self._data, start, self._at, b"", 0)
+        return self._parse() if self._at < len(self._data) else None
+
+    def _parse(self) -> tuple[list[bytes], bytes] | None:
+        start, self.is_canonical = self._at, False
         found = self._line(start)
         if found is None:
             return None

@@ -17,6 +17,7 @@ from starling.protocol.rdb.foreign import type_of_command
 from starling.protocol.resp.types import ErrorReply, Reply
 
 Run = Callable[[Session, list[bytes]], Reply]
+_NO_ARGUMENTS: list[bytes] = []
 
 
 class Applier:
@@ -72,7 +73,7 @@ class Applier:
             reply = self._run(self.session, argv)
         finally:
             database.hides_expired = True
-            context.argv = []  # otherwise the last value written would outlive its key
+            context.argv = _NO_ARGUMENTS  # otherwise the last value written would outlive its key
         if type(reply) is ErrorReply:
             self._apply_translated(argv, reply)
 

@@ -52,7 +52,7 @@ cdef class Engine:
     cpdef object _serve_in_transaction(self, Session session, CommandEntry entry, list argv)
     cdef object _enqueue(self, Session session, list argv)
     cpdef cancel_wait(self, Session session)
-    cpdef apply(self, list argv)
+    cpdef apply(self, list argv, bytes encoded=*)
     cpdef object _serve_checked(self, Session session, list argv)
     @cython.locals(entry=CommandEntry, user=User, began_ns=cython.longlong, spent_ns=cython.longlong)
     cdef bint _serve_ack(self, Session session, list argv) except -1

@@ -421,15 +421,16 @@ class Engine:
         """Returns whether the running request has made writes that it has yet to propagate."""
         return bool(self._propagation.pending)
 
-    def apply(self, argv: list[bytes]) -> None:
+    def apply(self, argv: list[bytes], encoded: bytes = b"") -> None:
         """Applies a command from the primary's stream, without checks or a reply.
 
-        The write is appended to our AOF here. Our own replicas get the primary's bytes verbatim instead.
+        The write is appended to our AOF here, as the bytes `encoded` if those are given. Our own replicas
+        have got the primary's bytes already.
         """
         self._applier.apply(argv)
         self._replication.database = self._applier.database()
         if self._propagation.pending:
-            self._propagation.flush(together=True, to_replicas=False)
+            self._propagation.flush_applied(argv, encoded)
         if self._server.waiters.ready:
             self._unblocker.serve_ready()
 

@@ -25,6 +25,8 @@ cdef class Propagation:
     cpdef add_call(self, object database, list argv, list rewritten, int targets)
     @cython.locals(pending=list, spare=list)
     cpdef flush(self, bint together, bint to_replicas=*)
+    @cython.locals(targets=cython.int)
+    cpdef flush_applied(self, list argv, bytes encoded)
     @cython.locals(allowed=cython.int, all_targets=cython.int, targets=cython.int, wraps=cython.bint)
     cdef _feed_all(self, list pending, bint together, bint to_replicas)
     cdef _feed(self, bytes data, int database, int targets)

@@ -114,6 +114,21 @@ class Propagation:
         drop_all(pending)
         self._spare = pending
 
+    def flush_applied(self, argv: list[bytes], encoded: bytes) -> None:
+        """Appends the writes of a command from our primary to the AOF. Most commands are their own write, so
+        their bytes, if given, need no encoding.
+        """
+        database, written, targets = self.pending[0]
+        if not encoded or written is not argv or len(self.pending) > 1:
+            self.flush(together=True, to_replicas=False)
+            return
+        drop_all(self.pending)
+        try:
+            self._feed(encoded, database, targets & _AOF)
+        except MemoryError:
+            self._out_of_memory()
+            raise
+
     def _feed_all(
         self, pending: list[tuple[int, list[bytes], int]], together: bool, to_replicas: bool
     ) -> None:

@@ -27,10 +27,10 @@ cdef class AckDue:
 
 @cython.final
 cdef class Apply:
-    cdef readonly list commands
-    cdef readonly long long offset
-    cdef readonly bytes marker
-    cdef readonly Py_ssize_t marker_index
+    cdef public list commands, encoded
+    cdef public long long offset
+    cdef public bytes marker
+    cdef public Py_ssize_t marker_index
 
 
 @cython.final
@@ -38,9 +38,10 @@ cdef class PrimaryLink:
     cdef Replication _replication
     cdef PrimarySide _primary_side
     cdef CommandStream _stream
-    cdef list _batch, _raw, _effects
+    cdef Apply _batch, _spare
+    cdef list _raw, _effects
     cdef Py_ssize_t _batch_bytes, _raw_bytes
-    cdef tuple _transaction, _marker
+    cdef tuple _transaction
     cdef str _phase
     cdef LinkStatus _link
     cdef long long _acked_ms, _awake_ms, _stalled_at_ms, _drained_ms
@@ -49,6 +50,7 @@ cdef class PrimaryLink:
 
     cpdef list take_effects(self)
     cpdef bint has_effects(self) except -1
+    cpdef recycle(self, Apply batch)
     cpdef received(self, long long now_ms, object data)
     cdef _update_data_age(self, long long now_ms)
     cdef _detect_stall(self, long long now_ms)
@@ -57,7 +59,9 @@ cdef class PrimaryLink:
     cdef _on_stream(self, object data)
     @cython.locals(name=bytes)
     cdef _on_command(self, list argv, bytes raw)
+    cdef _add(self, list argv, bytes raw)
     cdef _in_transaction(self, bytes name, list argv, bytes raw)
+    @cython.locals(replication=Replication)
     cdef _flush(self)
     @cython.locals(synced=cython.longlong, is_reported=cython.bint)
     cdef _acknowledge(self, long long now_ms)

@@ -121,9 +121,11 @@ class Apply:
     """The caller must execute these commands in order. `offset` is the replication offset after them.
 
     If there is a `marker`, it must pass that to the data check after the first `marker_index` commands.
+    `encoded` has the bytes of each command for the AOF, or b"" where it must be encoded again.
     """
 
     commands: list[list[bytes]]
+    encoded: list[bytes] = field(compare=False)
     offset: int = field(default=0, compare=False)
     marker: bytes = b""
     marker_index: int = 0
@@ -207,11 +209,10 @@ class PrimaryLink:
         self._full_resync: FullResync | None = None
         self._payload: Payload | None = None
         self._stream = CommandStream()
-        self._batch: list[list[bytes]] = []
+        self._batch = Apply([], [])
+        self._spare: Apply | None = None
         self._raw: list[bytes] = []
-        self._raw_bytes = 0
-        self._batch_bytes = 0
-        self._marker = b"", 0
+        self._raw_bytes = self._batch_bytes = 0
         self._transaction: tuple[list[list[bytes]], list[bytes]] | None = None
         self._acked_ms = 0
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
@@ -232,6 +233,12 @@ class PrimaryLink:
 
     def has_effects(self) -> bool:
         return bool(self._effects)
+
+    def recycle(self, batch: Apply) -> None:
+        """Takes back an executed batch, because a new one costs as much as a SET."""
+        drop_all(batch.commands)
+        drop_all(batch.encoded)
+        batch.marker, self._spare = b"", batch
 
     # Inputs
 
@@ -262,7 +269,7 @@ class PrimaryLink:
         throughout. The recorded time is then the start of the stall instead of now.
         """
         self._detect_stall(now_ms)
-        if self._phase == _STREAM and self._replication.offset >= self._link.primary_offset:
+        if self._phase is _STREAM and self._replication.offset >= self._link.primary_offset:
             self._link.fresh_ms = now_ms if now_ms >= self._drained_ms else self._stalled_at_ms
 
     def _detect_stall(self, now_ms: int) -> None:
@@ -295,7 +302,7 @@ class PrimaryLink:
 
     def closed(self, now_ms: int, reason: str) -> None:
         """Records that the connection was lost or could not be established."""
-        if self._phase == _STREAM:
+        if self._phase is _STREAM:
             self._log("warning", "Connection with master lost.")
             self._log("notice", "Caching the disconnected master state.")
         elif self._phase != _CLOSED:
@@ -319,20 +326,20 @@ class PrimaryLink:
             return
         if now_ms - self._link.last_io_ms > self._options.repl_timeout * 1000:
             self._fail(_TIMEOUTS.get(self._phase, f"{LINK_TIMED_OUT} to the MASTER..."))
-        elif self._phase == _STREAM and self._replication.divergence.wants_full_sync(now_ms):
+        elif self._phase is _STREAM and self._replication.divergence.wants_full_sync(now_ms):
             self._fail("Reconnecting for a full resync: a command from MASTER could not be applied.")
-        elif self._phase == _STREAM and now_ms - self._acked_ms >= ACK_PERIOD_MS:
+        elif self._phase is _STREAM and now_ms - self._acked_ms >= ACK_PERIOD_MS:
             self._acknowledge(now_ms)
 
     def acknowledge(self, now_ms: int) -> None:
         """Sends the primary REPLCONF ACK with our offset, if the initial sync has finished."""
-        if self._phase == _STREAM:
+        if self._phase is _STREAM:
             self._acknowledge(now_ms)
 
     # The handshake
 
     def _consume(self, data: bytes) -> None:
-        if self._phase == _STREAM:
+        if self._phase is _STREAM:
             self._on_stream(data)
             return
         if self._phase in _LINES:
@@ -347,7 +354,7 @@ class PrimaryLink:
             data = self._on_payload(data)
         if self._phase == _LOADING:
             self._lines += data
-        elif self._phase == _STREAM:
+        elif self._phase is _STREAM:
             self._on_stream(data)
 
     def _next_line(self) -> bytes | None:
@@ -611,7 +618,7 @@ class PrimaryLink:
                 if len(argv) > 1 and (argv[1] == b"GETACK" or argv[1].lower() == b"getack"):
                     self._ack_requested = True
                 elif slot_records.is_record(argv):
-                    self._batch.append(argv)
+                    self._add(argv, raw)
                     if not slot_records.has_only_claim(argv[2]):
                         self._batch_bytes = self._raw_bytes
                 elif argv[-1].startswith(SHARDING_COUNTS):
@@ -619,13 +626,17 @@ class PrimaryLink:
                 elif self._replica_side.awaited_marker and argv[-1].startswith(
                     self._replica_side.awaited_marker
                 ):
-                    self._marker = argv[-1], len(self._batch)
+                    self._batch.marker, self._batch.marker_index = argv[-1], len(self._batch.commands)
             elif name in (b"publish", b"spublish") and self._replica_side.node_id:
                 # A cluster member gets the message over the bus.
                 self._replication.published_offset = self._replication.offset + self._raw_bytes
             elif name not in (b"ping", b""):
-                self._batch.append(argv)
+                self._add(argv, raw)
                 self._batch_bytes = self._raw_bytes
+
+    def _add(self, argv: list[bytes], raw: bytes) -> None:
+        self._batch.commands.append(argv)
+        self._batch.encoded.append(raw if self._stream.is_canonical else b"")
 
     def _in_transaction(self, name: bytes, argv: list[bytes], raw: bytes) -> None:
         # Apply the whole transaction at its EXEC, so that no client sees part of it and no offset points
@@ -640,7 +651,8 @@ class PrimaryLink:
         self._raw_bytes += sum(map(len, held))
         if name == b"exec":
             # Keep MULTI and EXEC for the AOF, so that a crash cannot leave half of the transaction there.
-            self._batch += [[b"MULTI"], *commands, [b"EXEC"]]
+            self._batch.commands += [[b"MULTI"], *commands, [b"EXEC"]]
+            self._batch.encoded += [b""] * len(held)
             self._batch_bytes = self._raw_bytes
         self._transaction = None
 
@@ -651,10 +663,11 @@ class PrimaryLink:
                 replication.unrecorded.append(piece)
         if self._batch_bytes:
             replication.data_offset = replication.offset + self._batch_bytes
-        if self._batch or self._marker[0]:
-            offset = max(replication.data_offset, replication.written_offset)
-            self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
-            self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
+        if self._batch.commands or self._batch.marker:
+            self._batch.offset = max(replication.data_offset, replication.written_offset)
+            self._effects.append(self._batch)
+            self._batch = Apply([], []) if self._spare is None else self._spare
+            self._spare, self._batch_bytes = None, 0
         for piece in join_small(self._raw) if len(self._raw) > 2 else self._raw:
             replication.feed_verbatim(piece, has_replicas=bool(self._primary_side.replicas))
         drop_all(self._raw)
@@ -666,7 +679,7 @@ class PrimaryLink:
             return
         synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
-        is_reported = synced >= 0 or (self._replica_side.node_id and self._replication.awaits_aof())
+        is_reported = synced >= 0 or (self._replication.awaits_aof() and self._replica_side.node_id)
         offset = decimal(self._replication.offset)
         if is_reported:
             argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]
@@ -685,7 +698,7 @@ class PrimaryLink:
     def _fail(self, text: str) -> None:
         self._link.error = text
         self._log("warning", text)
-        if self._phase == _STREAM:
+        if self._phase is _STREAM:
             self._log("notice", "Caching the disconnected master state.")
         self._phase = _CLOSED
         self._effects.append(Hangup())

@@ -12,5 +12,10 @@ cdef class LinkStatus:
     cdef public str sync_error, error
     cdef public long long failed_syncs, retry_delay_ms
     cdef public bint wants_full_sync
-    cdef public object primary_offset
+    cdef public long long primary_offset
     cdef public bint avoids_rdb_channel
+
+
+cdef class ReplicaSide:
+    cdef public LinkStatus link
+    cdef dict __dict__

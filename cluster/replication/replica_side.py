@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass
 
 from starling.cluster.replication.replication import Replication
@@ -117,7 +118,7 @@ class ReplicaSide:
         self.link = LinkStatus()
 
     def catch_up_to(self, offset: int) -> None:
-        self.link.primary_offset = offset
+        self.link.primary_offset = min(offset, sys.maxsize)
         self.link.sync_total_bytes = max(0, offset - self._replication.offset)
         self._replication.data.apply(DataEvent.FALL_BEHIND)
 

@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.engine.engine cimport Engine
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.replication.replica cimport AckDue, Apply, PrimaryLink, Write
+from starling.cluster.replication.replica_side cimport ReplicaSide
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
@@ -13,6 +14,7 @@ from starling.cluster.store.clock cimport Clock
 cdef class PrimaryConnection:
     cdef Server _server
     cdef Replication _replication
+    cdef ReplicaSide _replica_side
     cdef Engine _engine
     cdef Clock _clock
     cdef Traffic _traffic
@@ -31,4 +33,5 @@ cdef class PrimaryConnection:
     cdef _report_link(self)
     cdef _report_unsaved(self)
     cdef _execute(self, object effect)
+    @cython.locals(index=Py_ssize_t, commands=list, replication=Replication, was_consistent=cython.bint)
     cdef _apply(self, Apply batch)

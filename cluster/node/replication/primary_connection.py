@@ -43,7 +43,7 @@ from starling.cluster.replication.replica import (
     SnapshotEnds,
     Write,
 )
-from starling.cluster.replication.replica_side import RETRY_MS
+from starling.cluster.replication.replica_side import CONNECTED, RETRY_MS
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
 from starling.protocol.data_state import DataEvent, DataState
@@ -360,7 +360,7 @@ class PrimaryConnection:
 
     def _report_link(self) -> None:
         self._report_unsaved()
-        is_up = self._replica_side.link_up
+        is_up = self._replica_side.link.state == CONNECTED
         is_news = not self._has_caught_up and self._catch_up()
         if is_up != self._was_up:
             self._was_up = is_up
@@ -447,13 +447,11 @@ class PrimaryConnection:
         try:
             if self._session is not None and len(commands) > 1:
                 self._session.context.prefetch_keys(commands)
-            if batch.marker:
-                for argv in commands[: batch.marker_index]:
-                    self._engine.apply(argv)
-                self._marker_reached(batch.marker)
-                commands = commands[batch.marker_index :]
-            for argv in commands:
-                self._engine.apply(argv)
+            for index in range(len(commands) + 1):
+                if batch.marker and index == batch.marker_index:
+                    self._marker_reached(batch.marker)
+                if index < len(commands):
+                    self._engine.apply(commands[index], batch.encoded[index])
         except Exception as error:
             # The replication offset already counts the whole batch, so the data no longer matches it.
             replication.apply_failed(repr(error), host.clock.monotonic_ms())
@@ -467,6 +465,7 @@ class PrimaryConnection:
                 )
                 host.primary_link_changed()
         replication.written_offset = batch.offset
+        self._machine.recycle(batch)
         # Save only after the whole batch, because the RDB file records the offset at the end of the batch.
         if self._rdb.flush_is_due:
             self._rdb.save_after_flush()

@@ -9,6 +9,7 @@ from starling.cluster.replication.primary_side cimport PrimarySide
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.values.integers cimport parse_integer
+from starling.protocol.resp.large_bulks cimport is_large
 from starling.protocol.reused_lists cimport holds
 
 cdef Py_ssize_t UNSENT_BYTES_PAUSE
@@ -29,7 +30,7 @@ cdef class ReplicaLinks:
     cdef dict __dict__
 
     @cython.locals(is_one_behind=cython.bint)
-    cdef _feed_all(self)
+    cdef _feed_all(self, bytes newest)
     @cython.locals(connection=ClientConnection, backlog=Backlog, offset=cython.longlong, takes_stream=cython.bint)
     cdef bint _feed(self, ReplicaChannel channel) except -1
     cpdef bint _can_apply(self, ReplicaChannel channel, long long offset) except -1

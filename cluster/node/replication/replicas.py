@@ -45,6 +45,7 @@ from starling.protocol.psync import (
 )
 from starling.protocol.rdb import versions
 from starling.protocol.resp.inline import split_args
+from starling.protocol.resp.large_bulks import is_large
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
 from starling.protocol.reused_lists import holds
 
@@ -258,8 +259,9 @@ class ReplicaLinks:
         """Sends the pending replication stream to each replica."""
         if self._write_acks.wants_acks():
             self._replication.ask_for_acks()
+        newest = b""
         try:
-            self._replication.flush_outgoing()
+            newest = self._replication.flush_outgoing()
             if self._replication.unrecorded:
                 self._host.persistence.aof.annotations.take_stream()
         except MemoryError:
@@ -268,14 +270,16 @@ class ReplicaLinks:
                 self._host.log("warning", "Out of memory propagating a write. Exiting.")
             finally:
                 self._host.world.abort(1)
-        self._feed_all()
+        self._feed_all(b"" if is_large(len(newest)) else newest)
         self._clients.stream_flushed()
 
-    def _feed_all(self) -> None:
-        is_one_behind, self._piece_offset = False, -1
+    def _feed_all(self, newest: bytes) -> None:
+        """A replica that lacks only the stream's `newest` bytes gets those, and no copy from the backlog."""
+        is_one_behind = False
+        self._piece, self._piece_offset = newest, self._replication.offset + 1 - len(newest)
         for channel in self._channels.values():
             is_one_behind |= self._feed(channel)
-        self._piece, self._piece_offset = b"", -1
+        self._piece = b""
         self._primary_side.trim_backlog()
         if is_one_behind and not self._is_poll_scheduled:
             self._is_poll_scheduled = True
@@ -283,7 +287,7 @@ class ReplicaLinks:
 
     def _poll(self) -> None:
         self._is_poll_scheduled = False
-        self._feed_all()
+        self._feed_all(b"")
 
     def _feed(self, channel: ReplicaChannel) -> bool:
         """Sends as much of the stream as the connection accepts, and returns whether more is pending. The

@@ -159,7 +159,7 @@ def test_a_full_sync_of_known_length() -> None:
     effects = link.take()
     assert DropReplicas() in effects
     assert only(effects, Write) == [Write(encode_command([b"REPLCONF", b"ACK", b"100"]))]
-    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
+    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]], [])]
     assert (link.replication.id, link.replication.offset) == (HISTORY, 100 + len(SET))
     assert link.side.link_up
 
@@ -185,7 +185,7 @@ def test_a_reconnect_uses_a_partial_resync() -> None:
     psync = encode_command([b"PSYNC", HISTORY.encode(), b"%d" % (101 + len(SET))])
     assert link.written()[-1] == psync
     effects = link.receive(b"+CONTINUE\r\n" + SET, 4000)
-    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
+    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]], [])]
     assert only(effects, DropReplicas) == []
     assert "Successful partial resynchronization with master." in link.logged()
     assert link.replication.offset == 100 + 2 * len(SET)
@@ -204,7 +204,9 @@ def test_every_stream_byte_advances_the_offset_and_is_forwarded() -> None:
     link = Link().online()
     stream = encode_command([b"PING"]) + SET + encode_command([b"SELECT", b"0"]) + SET
     effects = link.receive(stream)
-    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"], [b"SELECT", b"0"], [b"SET", b"k", b"v"]])]
+    assert only(effects, Apply) == [
+        Apply([[b"SET", b"k", b"v"], [b"SELECT", b"0"], [b"SET", b"k", b"v"]], [])
+    ]
     assert link.replication.offset == 100 + len(stream)
     assert link.replication.backlog.since(link.replication.backlog.first_offset) == stream
 
@@ -223,7 +225,7 @@ def test_a_transaction_is_applied_and_counted_at_its_exec() -> None:
     assert only(effects, Apply) == []
     assert link.replication.offset == 100
     effects = link.receive(SET + encode_command([b"EXEC"]))
-    assert only(effects, Apply) == [Apply([[b"MULTI"], *[[b"SET", b"k", b"v"]] * 2, [b"EXEC"]])]
+    assert only(effects, Apply) == [Apply([[b"MULTI"], *[[b"SET", b"k", b"v"]] * 2, [b"EXEC"]], [])]
     assert link.replication.offset == 100 + 2 * len(SET) + len(
         encode_command([b"MULTI"]) + encode_command([b"EXEC"])
     )
@@ -232,7 +234,7 @@ def test_a_transaction_is_applied_and_counted_at_its_exec() -> None:
 def test_getack_is_answered_after_the_whole_read_is_applied() -> None:
     link = Link().online()
     set_again = [[b"SET", b"k", b"v"], [b"SET", b"k", b"v"]]
-    assert link.receive(SET + GETACK + SET) == [Apply(set_again), AckDue()]
+    assert link.receive(SET + GETACK + SET) == [Apply(set_again, []), AckDue()]
     link.machine.acknowledge(2000)
     offset = 100 + 2 * len(SET) + len(GETACK)
     assert link.take() == [Write(encode_command([b"REPLCONF", b"ACK", b"%d" % offset]))]
@@ -283,7 +285,7 @@ def test_garbage_ends_the_link_at_every_stage() -> None:
 def test_commands_before_garbage_in_the_stream_are_applied() -> None:
     link = Link().online()
     effects = link.receive(SET + b"*1\r\n?bad\r\n")
-    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
+    assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]], [])]
     assert effects[-1] == Hangup()
     assert link.replication.offset == 100 + len(SET)
 
@@ -301,7 +303,20 @@ def test_a_failed_full_sync_keeps_the_id_and_offset() -> None:
 def test_a_backlog_without_memory_starts_again_instead_of_leaving_a_gap(monkeypatch):
     link = Link().online()
     monkeypatch.setattr(link.replication.backlog, "append", Mock(side_effect=MemoryError))
-    assert only(link.receive(SET), Apply) == [Apply([[b"SET", b"k", b"v"]])]
+    assert only(link.receive(SET), Apply) == [Apply([[b"SET", b"k", b"v"]], [])]
     link.receive(SET)
     assert not link.replication.backlog.covers(101)
     assert link.replication.backlog.since(101 + len(SET)) == SET
+
+
+@pytest.mark.parametrize("cut", range(0, 2 * len(SET), 5))
+def test_only_well_formed_bytes_are_passed_on_for_the_aof(cut) -> None:
+    odd = b"SET k v\r\n" + SET[:-2] + b"??"
+    data = SET + SET + encode_command([b"MULTI"]) + SET + encode_command([b"EXEC"]) + SET + odd
+    link = Link().online()
+    batches = only(link.receive(data[:cut]) + link.receive(data[cut:]), Apply)
+    pairs = [pair for each in batches for pair in zip(each.commands, each.encoded, strict=True)]
+    assert len(pairs) == 8
+    assert all(encoded in (b"", encode_command(argv)) for argv, encoded in pairs)
+    assert cut or pairs[0][1] == pairs[5][1] == SET
+    assert link.replication.backlog.since(101) == data
