@@ -2,46 +2,50 @@
 
 from __future__ import annotations
 
-import gc
 import mmap
 from contextlib import closing
 from resource import RUSAGE_SELF, getrusage
-from sys import getsizeof
+from sys import executable, getsizeof
 
 import pytest
 
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.system import peak_resident_bytes
 from tests.support.platforms import needs_glibc
+from tests.support.process import output_of
 
 MEGABYTE = 1 << 20
+_MEASURE = """
+from starling.cluster.node.os.memory import OsMemory
+memory, objects, sizes = OsMemory(), [b""] * {count}, []
+for length in (0, {length}, 0):
+    objects[:] = [bytes(length) for _ in objects]
+    memory.release()
+    sizes.append(memory.allocated().{field})
+print(sizes[1] - sizes[0], sizes[2] - sizes[0])
+"""
 
 
-def counted(memory: OsMemory) -> tuple[int, int]:
-    gc.collect()  # Garbage from other tests must not be freed during this one.
-    memory.release()  # This clears the cached measurement.
-    usage = memory.allocated()
-    return usage.small_bytes, usage.large_bytes
+def growth(field: str, count: int, length: int) -> list[int]:
+    """Returns the growth with some objects, and after they are freed. It is measured in a new process,
+    because here the threads of other tests allocate and free memory too.
+    """
+    code = _MEASURE.format(field=field, count=count, length=length)
+    return [*map(int, output_of(executable, "-c", code).split())]
 
 
 @needs_glibc
 def test_large_objects_are_counted_in_bytes_until_they_are_freed() -> None:
-    memory = OsMemory()
-    _, before = counted(memory)
-    large = [bytes(MEGABYTE) for _ in range(20)]
-    assert 20 * MEGABYTE <= counted(memory)[1] - before < 22 * MEGABYTE
-    large.clear()
-    assert counted(memory)[1] - before < 2 * MEGABYTE
+    held, freed = growth("large_bytes", 20, MEGABYTE)
+    assert 20 * MEGABYTE <= held < 22 * MEGABYTE
+    assert freed < 2 * MEGABYTE
 
 
 @pytest.mark.parametrize("size", [48, 448])
 def test_small_objects_are_counted_by_their_size(size: int) -> None:
-    memory, small = OsMemory(), [b""] * 20_000
-    before, _ = counted(memory)
-    small[:] = [bytes(size - getsizeof(b"")) for _ in small]
-    assert counted(memory)[0] - before == pytest.approx(20_000 * size, abs=50_000)  # Threads allocate too.
-    small[:] = [b""] * 20_000
-    assert counted(memory)[0] - before < 50_000
+    held, freed = growth("small_bytes", 20_000, size - getsizeof(b""))
+    assert held == pytest.approx(20_000 * size, abs=50_000)
+    assert freed < 50_000
 
 
 @needs_glibc
