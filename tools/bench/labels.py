@@ -85,6 +85,7 @@ _CONDITIONS = {
     "short-connections": "a new connection per operation",
     "all": "all production settings",
 }
+_SETUPS = {"aof": "an AOF outside cluster mode", "cache": "cache.conf", "durable": "durable.conf"}
 _AGINGS = {
     "drift": "whose sizes change over time",
     "scatter": "after most keys were removed",
@@ -105,8 +106,12 @@ _FIGURES = {
     "idle": "idle CPU time",
     "read": "CPU time per read",
     "write": "CPU time per write",
+    "executed": "instructions",
+    "code-misses": "code cache misses",
+    "data-misses": "data cache misses",
 }
 _SUBJECTS = {
+    "deployed:aof-size": "growth of the AOF per write of 41 bytes",
     "script:rate-limiter": "rate limiter script",
     "script:cjson": "script that encodes JSON",
     "script:cmsgpack": "script that encodes MessagePack",
@@ -198,6 +203,7 @@ def _deployed(mode: str, workload: str, clients: str) -> str:
 
 _FAMILIES: dict[str, Callable[..., str]] = {
     "deployed": _deployed,
+    "instructions": lambda setup, command, role: f"{command.upper()} with {_SETUPS[setup]}, on the {role}",
     "mix": lambda workload: _WORKLOADS[workload],
     "library": lambda function: f"Lua function {function}",
     "production": lambda condition, workload: f"{_WORKLOADS[workload]} with {_CONDITIONS[condition]}",

@@ -9,7 +9,7 @@ from starling.tools.bench.labels import label
 from starling.tools.bench.records import Record
 from starling.tools.bench.table import Cells
 
-_UNITS = {"/s": "/s", "us": " µs", "us CPU": " µs of CPU time", "x": " times"}
+_UNITS = {"/s": "/s", "us": " µs", "us CPU": " µs of CPU time", "x": " times", "instr": ""}
 
 
 def comparison(title: str, rows: Sequence[Record], describe: Callable[[Record], str] = label) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Se
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from pathlib import Path
 from statistics import median
 from typing import Protocol, TypeAlias, TypeVar
 
@@ -33,6 +34,8 @@ class Plan:
     """The number of unpipelined requests in one throughput measurement, or 0 to measure for `seconds`."""
     rows: Sequence[str] = ()
     """Glob patterns for the IDs of the workload rows to measure. Without any, all are measured."""
+    profiles: Path | None = None
+    """The folder in which to keep callgrind's files."""
 
     @property
     def peers(self) -> list[Program]:

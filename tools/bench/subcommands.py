@@ -23,7 +23,7 @@ from starling.tools.bench.sections import PUBLISHED, SECTIONS, Section
 from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_server
 from starling.tools.bench.workloads.peers import newest_peers
 from starling.tools.bench.workloads.run import default_plan, run_workloads, sections_with
-from starling.tools.bench.workloads.sections import OPTIONAL, WORKLOADS
+from starling.tools.bench.workloads.sections import WORKLOADS
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import say
 from starling.tools.up.signals import interrupted_once
@@ -110,6 +110,13 @@ Baseline = Annotated[
         metavar="COMMAND", help="Also run the workloads on this earlier build, and compare the means with it."
     ),
 ]
+Profiles = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="DIR", file_okay=False, help="Keep the callgrind files of the instructions section here."
+    ),
+]
+Interpreted = Annotated[bool, typer.Option("--interpreted", help="Also measure the pure-Python build.")]
 Page = Annotated[
     Path | None,
     typer.Option(
@@ -125,7 +132,7 @@ def _names(text: str, *, workloads: bool, for_page: bool) -> list[str]:
     run.
     """
     if not text and workloads:
-        return [name for name in WORKLOADS if name != OPTIONAL]
+        return [name for name, section in WORKLOADS.items() if not section.is_optional]
     if not text:
         extra = PUBLISHED if for_page else ()
         return [name for name, section in SECTIONS.items() if not section.is_optional or name in extra]
@@ -149,11 +156,10 @@ def bench(
     rounds: Rounds = None,
     requests: Requests = None,
     keys: Keys = None,
-    interpreted: Annotated[
-        bool, typer.Option("--interpreted", help="Also measure the pure-Python build.")
-    ] = False,
+    interpreted: Interpreted = False,
     node: Node = "",
     baseline: Baseline = "",
+    profiles: Profiles = None,
     write: Page = None,
     as_json: Annotated[
         bool, typer.Option("--json", help="Print the readings of all rounds as JSON instead of the table.")
@@ -174,12 +180,14 @@ def bench(
     names = [name for name in names if keys != 0 or name not in _SIZED_BY_KEYS]
     if not names:
         raise typer.BadParameter("--keys 0 leaves out every section that --only selects")
+    if profiles is not None and "instructions" not in names:
+        raise typer.BadParameter("--profiles applies only to the instructions section")
     report = _ignore if as_json else say
     pure_python = [PURE_PYTHON] if interpreted and IS_COMPILED else []
     if names[0] in WORKLOADS:
         if write is not None and rows:
             raise typer.BadParameter("--write records whole sections, so it cannot select rows")
-        plan = replace(default_plan(quick=quick, rows=patterns), programs=pure_python)
+        plan = replace(default_plan(quick=quick, rows=patterns), programs=pure_python, profiles=profiles)
         found = run_workloads(names, _sized(plan, rounds, requests, keys), node, baseline, report, write)
     elif node or baseline:
         raise typer.BadParameter(f"--{'node' if node else 'baseline'} applies only to the workloads")

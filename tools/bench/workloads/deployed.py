@@ -2,6 +2,7 @@
 
 `deployed:MODE:WORKLOAD:CLIENTS` has four rows: `rate`, `p99`, and the CPU time per request of all three nodes
 (`cpu`) and of the primary (`primary-cpu`). The last one limits nodes that have cores of their own.
+`deployed:aof-size` is the growth of the primary's AOF per write.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import groupby, product
+from pathlib import Path
 from statistics import mean
 from typing import NamedTuple
 
@@ -32,6 +34,8 @@ from starling.tools.bench.workloads.unpipelined import Operation, play
 CLIENTS = (1, 8, 50)
 FIGURES = {"rate": PER_SECOND, "p99": " ms", "cpu": " us CPU", "primary-cpu": " us CPU"}
 RELAYED = "relayed-"
+AOF_SIZE = "deployed:aof-size"
+_AOF_WRITES = 10_000
 _DURATION_FACTOR = 5
 """A round lasts this many times as long as a command is measured."""
 _WARM_UP_OPERATIONS = 200
@@ -109,6 +113,19 @@ class _Shard:
         spent_us = [(end - start) / count * 1e6 for start, end in zip(before_s, self.catch_up(), strict=True)]
         return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, sum(spent_us), spent_us[0]
 
+    def aof_bytes_per_write(self, count: int) -> float:
+        """Sends writes of 41 bytes from one client, so that each is appended to the AOF on its own."""
+        writes = [(b"SET", b"key:%08d" % number, b"abc") for number in range(count)]
+        before = self._aof_bytes()
+        play(self._machines[0].port, 1, [list(round_trips(writes, set()))])
+        return (self._aof_bytes() - before) / count
+
+    def _aof_bytes(self) -> int:
+        # During a slow fsync, a server keeps writes in its buffer.
+        self.admins[0].call_all([("SET", "last", "write"), ("WAITAOF", 1, 0, 0)])
+        folder = Path(self.admins[0].call("CONFIG", "GET", "dir")[1].decode())
+        return sum(path.stat().st_size for path in folder.glob("appendonlydir/*"))
+
     def catch_up(self) -> list[float]:
         """Waits until the replicas have applied every write, and returns the CPU seconds of each node."""
         if self.admins[0].call_all([("SET", "last", "write"), ("WAIT", 2, TIMEOUT_S * 1000)])[1] != 2:
@@ -117,7 +134,7 @@ class _Shard:
 
 
 def deployed_ids() -> list[str]:
-    return [row_id for setting in _SETTINGS for row_id in setting.row_ids()]
+    return [*(row_id for setting in _SETTINGS for row_id in setting.row_ids()), AOF_SIZE]
 
 
 def run_deployed(plan: Plan) -> Rows:
@@ -129,6 +146,12 @@ def run_deployed(plan: Plan) -> Rows:
             settings = [each for each in selected if each.mode.has_acks == has_acks]
             for case, group in groupby(settings, lambda each: each.case):
                 yield from _run_case(plan, case, list(group), shards)
+    if plan.selects(AOF_SIZE):
+        with ExitStack() as stack:
+            shards = [_Shard(program, stack, has_acks=False) for program in plan.programs]
+            count = plan.requests or _AOF_WRITES
+            sizes = {each.program.name: each.aof_bytes_per_write(count) for each in shards}
+        yield row_of(AOF_SIZE, " bytes", sizes)
 
 
 def _run_case(plan: Plan, case: Case, settings: Sequence[_Setting], shards: Sequence[_Shard]) -> Rows:

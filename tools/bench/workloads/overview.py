@@ -80,6 +80,8 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
     tables = {
         "Throughput of three nodes": select("deployed", f"{sets}:rate"),
         "CPU time per request on their primary": select("deployed", f"{sets}:primary-cpu"),
+        "Size of their AOF": select("deployed", "deployed:aof-size"),
+        "Instructions per request with two replicas": select("instructions", ".*:executed"),
         "CPU time per request in applications": select("mixes") + select("production", "production:all:.*"),
         "CPU time per script call": select("lua"),
         "CPU time of the commands with the worst ratios": worst_first(select("commands"))[:_SLOWEST],
@@ -88,7 +90,7 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
     }
     yield from (comparison(title, some, _subject) for title, some in tables.items())
     yield comparison("Latency during other work", select("waits", ".*:longest|wait:monitored:p99"))
-    yield comparison("Fixed costs of a node", select("empty", ".*:(start|memory)"))
+    yield comparison("Fixed costs of a node", select("empty", ".*:(start|memory|idle)"))
 
 
 def _select(rows: Sequence[Record], section: str, pattern: str = ".*") -> list[Record]:

@@ -12,7 +12,7 @@ from starling.tools.bench.results import Row, matches
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
-from starling.tools.bench.workloads.deployed import MODES, RELAYED
+from starling.tools.bench.workloads.deployed import AOF_SIZE, MODES, RELAYED
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
 
@@ -26,6 +26,7 @@ _SHORT_WAIT_MS = 10
 """A shorter wait meets its target whatever the peers' is."""
 _MONITORED = "wait:monitored:p99"
 """The exception, because monitoring never ends."""
+_CONNECTION = "production:short-connections:get"
 _ADMIN_TARGETS = {"info": 0.5, "cluster-slots": 0.5, "cluster-shards": 0.5}
 """The rows that are not data commands, with the lowest acceptable speed of each."""
 _TARGET_COLUMNS = ("", "result", "target", "")
@@ -94,6 +95,7 @@ def _peer_headlines(results: Results) -> list[Headline]:
     if excess := {row: 1 / each for row, each in ratios.get("growth", {}).items()}:
         found.append(_highest("growth-worst", "times the peers' growth, worst", excess, 2.0))
     found += _empty_headlines(results.get("empty", ()))
+    found += _instruction_headlines(results.get("instructions", ()))
     if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
         found.append(_highest("flat-worst", "growth, worst", growth, None))
     return found
@@ -131,6 +133,22 @@ def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
             yield Headline(row.id, f"MB, {row.id}", ours, at_most=40)
         elif ours and valkey and row.id.endswith(":start"):
             yield Headline(row.id, f"times Valkey's, {row.id}", ours / valkey, at_most=7)
+        elif row.id == "empty:cluster:idle":
+            yield from _against_redis(row, 2.0)
+
+
+def _instruction_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    for row in rows:
+        if matches(row.id, "instructions:aof:*:executed"):
+            yield from _against_redis(row, 1.15)
+    if costs := [1 / each for row, each in _ratios(rows).items() if row.endswith(":executed")]:
+        title = f"times the instructions, geometric mean of {len(costs)} rows"
+        yield Headline("instructions-mean", title, geometric_mean(costs))
+
+
+def _against_redis(row: Row, at_most: float) -> Iterator[Headline]:
+    if (ours := row.value(STARLING.name)) and (redis := row.value("Redis")):
+        yield Headline(row.id, f"times Redis's, {row.id}", ours / redis, at_most=at_most)
 
 
 def _highest(name: str, title: str, values: dict[str, float], at_most: float | None) -> Headline:
@@ -149,6 +167,8 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         title = f"times the primary's CPU time, geometric mean of {len(costs)} rows"
         yield Headline("primary-cpu-mean", title, geometric_mean(costs.values()), at_most=1.0)
         yield _highest("primary-cpu-worst", "times the primary's CPU time, worst", costs, 1.2)
+    if AOF_SIZE in direct:
+        yield Headline(AOF_SIZE, "times the size of the AOF", 1 / direct[AOF_SIZE], at_most=1.4)
     for pattern in (*(f"deployed:{mode.name}:*:rate" for mode in MODES), "deployed:*:p99", "deployed:*:cpu"):
         if some := [each for row, each in direct.items() if matches(row, pattern)]:
             yield Headline(pattern, f"ratio, geometric mean of {pattern}", geometric_mean(some))
@@ -188,6 +208,8 @@ def _production_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
             yield Headline(row, f"speed with all production settings, {row.removeprefix(prefix)}", ratio, 0.9)
         else:
             single[row] = ratio
+    if speed := single.get(_CONNECTION):
+        yield Headline(_CONNECTION, "times the CPU time of a connection for one GET", 1 / speed, at_most=1.1)
     if single:
         title = f"speed with one setting, geometric mean of {len(single)} rows"
         yield Headline("production-mean", title, geometric_mean(single.values()), 1.05)

@@ -15,6 +15,7 @@ from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
 from starling.tools.bench.workloads.flatness import flatness_ids, growth_ids, run_flatness, run_growth
+from starling.tools.bench.workloads.instructions import instruction_ids, run_instructions
 from starling.tools.bench.workloads.large import large_ids, run_large
 from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
@@ -37,16 +38,20 @@ WORKLOADS = {
     "large": Section("Single large commands", run_large, math.inf),
     "growth": Section("Growth of a command's cost with ten times the data", run_growth, math.inf),
     "empty": Section("An empty node", run_empty, math.inf),
-    "flat": Section("Growth of the cost per item with the size of the data", run_flatness, math.inf),
+    # These run only if they are named. One needs several gigabytes, and the other Valgrind.
+    "flat": Section(
+        "Growth of the cost per item with the size of the data", run_flatness, math.inf, is_optional=True
+    ),
+    "instructions": Section(
+        "Instructions and cache misses per request", run_instructions, math.inf, is_optional=True
+    ),
 }
-OPTIONAL = "flat"
-"""This section runs only if it is named, because it needs several gigabytes and minutes."""
 
 
 def row_ids() -> dict[str, list[str]]:
     """Returns the IDs of each section's rows. They do not depend on the size of the data."""
     cases = {"commands": COMMANDS, "lua": SCRIPTS, "library": LIBRARY, "mixes": MIXES}
     found = {name: [case.id for case in each] for name, each in cases.items()}
-    found |= {"deployed": deployed_ids(), "production": production_ids()}
+    found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

@@ -56,3 +56,10 @@ def test_a_selected_setting_has_four_rows():
     figures = ("rate", "p99", "cpu", "primary-cpu")
     assert [row.id for row in rows if row.ratio()] == [f"{name}:{each}" for each in figures]
     assert rows[3].value("Redis") < rows[2].value("Redis")
+
+
+@pytest.mark.e2e
+def test_the_aof_grows_by_at_least_the_size_of_each_write():
+    redis = Program("Redis", (str(peer_program("redis-8.8")),))
+    (row,) = run_deployed(Plan([STARLING, redis], 1, 0, 0, requests=200, rows=["deployed:aof-size"]))
+    assert round(row.value("Redis")) == 41 <= row.value("Starling")

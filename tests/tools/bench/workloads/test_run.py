@@ -7,6 +7,7 @@ import math
 import shlex
 import sys
 from collections.abc import Generator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -58,6 +59,7 @@ def test_selected_rows_of_each_kind_are_measured(starling) -> None:
         ("--workloads --only requests", "unknown section 'requests'"),
         ("--only requests,mixes", "need a run of their own"),
         ("--rows get --write page.md", "cannot select rows"),
+        ("--rows get --profiles kept", "applies only to the instructions"),
         ("--node starling", "applies only to the workloads"),
         ("""--workloads --node "it's" """, "not a valid command"),
     ],
@@ -74,14 +76,14 @@ def one_row(plan: Plan) -> Generator[Row, None, None]:
 
 def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in WORKLOADS:
-        monkeypatch.setitem(WORKLOADS, name, Section(name, one_row, math.inf))
+        monkeypatch.setitem(WORKLOADS, name, replace(WORKLOADS[name], title=name, run=one_row))
     page = tmp_path / "page.md"
     page.write_text("before\n{}\nold\n{}\nafter\n".format(*MARKERS["workloads"]))
     assert main(["bench", "--workloads", "--write", str(page)]) == 0
     text = page.read_text()
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
     assert "| PING | 2.00 µs | 4.00 µs | 2.00 |" in text and "| 1 | 2.00 | 2.00 | PING |\n" in text
-    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 1
+    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 2
     assert main(["bench", "--only", "waits", "--write", str(page)]) == 0
     assert page.read_text() == text
     page.with_suffix(".svg").unlink()
