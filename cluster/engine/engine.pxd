@@ -39,7 +39,8 @@ cdef class Engine:
     cdef Clock _clock
     cdef SlotStats _slot_stats
     cdef LoopStatistics _loop
-    cdef object _core
+    cdef object _core, _last_name
+    cdef CommandEntry _last_entry
     cdef public object on_ack
     cdef dict __dict__
     cdef object __weakref__

@@ -78,7 +78,8 @@ class Engine:
         self._table = CommandTable(
             server.statistics, server.options.rename_command, partial(record_effects, propagation)
         )
-        self._hot = self._table.hot
+        self._hot, self._last_name = self._table.hot, b""
+        self._last_entry: CommandEntry | None = None
         self._sentinel_table = CommandTable(server.statistics)
         self._sentinel_table.specs = SENTINEL_COMMANDS
         self.executor = executor = Executor(server, self._table, propagation)
@@ -126,8 +127,12 @@ class Engine:
         Returns the sentinel LATER if the request is blocked or postponed, so that its reply will come through
         session.finish(). Returns NO_REPLY if nothing is to be sent, as after CLIENT REPLY OFF.
         """
-        entry = self._hot.get(argv[0])
-        if entry is None:
+        name = argv[0]
+        if name is self._last_name:  # The parser interns the names.
+            entry = self._last_entry
+        elif (entry := self._hot.get(name)) is not None:
+            self._last_name, self._last_entry = name, entry
+        else:
             entry = self._table.hot_subcommand(argv)
         server = self._server
         if entry is None or not self._fast_path.allows(session, entry, argv):
