@@ -40,6 +40,9 @@ cdef extern from * nogil:
     #else
     #define HAS_GIL 1
     #endif
+    /* If these were inlined, every allocation would save and restore their registers. */
+    __attribute__((noinline)) static void *allocate_in_new_span(size_t size);
+    __attribute__((noinline)) static void keep_as_spare(void *span);
     """
     enum: REDZONE_BYTES, HAS_GIL, PYMEM_DOMAIN_MEM, PYMEM_DOMAIN_OBJ
     void poison "ASAN_POISON_MEMORY_REGION" (void* start, size_t size)
@@ -307,7 +310,9 @@ cdef void drop_spare(SizeClass* sizes) noexcept nogil:
     sizes.spare = NULL
 
 
-cdef void keep_as_spare(SizeClass* sizes, Span* slab) noexcept nogil:
+cdef void keep_as_spare "keep_as_spare" (void* span) noexcept nogil:
+    cdef Span* slab = <Span*>span
+    cdef SizeClass* sizes = &classes[slab.kind]
     slab.freed = NULL  # Taking the blocks in address order is faster than following the list.
     if slab != sizes.spare:
         drop_spare(sizes)
@@ -318,7 +323,7 @@ cdef void keep_as_spare(SizeClass* sizes, Span* slab) noexcept nogil:
 
 # Python's allocator interface
 
-cdef void* allocate_in_new_span(size_t size) noexcept nogil:
+cdef void* allocate_in_new_span "allocate_in_new_span" (size_t size) noexcept nogil:
     global large_count, large_pages
     cdef int kind = LARGE if size > BLOCK_BYTES_MAX else class_of(size)
     cdef Span* span = new_span(pages_for(size) if kind == LARGE else classes[kind].pages, kind)
@@ -379,7 +384,7 @@ cdef void deallocate(void* context, void* block) noexcept nogil:
     span.used -= 1
     sizes.used -= 1
     if unlikely(not span.used):
-        keep_as_spare(sizes, span)
+        keep_as_spare(span)
 
 
 cdef bint resize_in_place(Span* span, size_t size) noexcept nogil:
