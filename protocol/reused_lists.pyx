@@ -1,7 +1,8 @@
 # cython: boundscheck=False, wraparound=False
 """Cython version of reused_lists.py."""
 
-from cpython.ref cimport Py_DECREF
+from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE
+from cpython.ref cimport Py_DECREF, Py_XDECREF
 
 cdef extern from "Python.h":
     ctypedef struct PyListObject:
@@ -23,16 +24,24 @@ cdef inline object popped(list items):
     return item
 
 
-cpdef drop_all(list items):
+cdef inline int empty(list items) except -1:
+    cdef Py_ssize_t last
     if len(items) and not is_short(items):
         del items[:]
-    while items:
-        popped(items)
+    while PyList_GET_SIZE(items):
+        last = PyList_GET_SIZE(items) - 1
+        Py_SET_SIZE(<PyListObject*>items, last)
+        Py_XDECREF(PyList_GET_ITEM(items, last))
+    return 0
+
+
+cpdef drop_all(list items):
+    empty(items)
 
 
 cpdef drop_first(list items, Py_ssize_t count):
     if count >= len(items):
-        drop_all(items)
+        empty(items)
     elif count:
         del items[:count]
 

@@ -1,3 +1,4 @@
+# cython: cdivision=True
 """Cython version of clock.py. It reads the system clocks directly, without a Python call."""
 
 from posix.time cimport CLOCK_REALTIME, clock_gettime, clockid_t, timespec

@@ -24,7 +24,10 @@ def new_buffer(_expected_bytes: int) -> bytearray:
 
 
 def trimmed(out: bytearray) -> bytearray:
-    """Returns `out`, or a copy if most of its room is unused. Output buffer limits do not count that room."""
+    """Returns `out`, or a copy if most of its room is unused. Output buffer limits do not count that room.
+
+    `out` must not grow afterwards. The Cython version reuses a small one once nothing else refers to it.
+    """
     return out
 
 

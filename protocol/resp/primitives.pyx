@@ -11,6 +11,8 @@ from libc.string cimport memcpy
 from starling.protocol.resp.large_bulks import LARGE_BYTES
 
 cdef Py_ssize_t large_bytes = LARGE_BYTES
+# The last small buffer that was finished. It is used again once nothing else refers to it.
+cdef bytearray finished = None
 
 cdef extern from "Python.h":
     ctypedef struct PyByteArrayObject:
@@ -18,6 +20,7 @@ cdef extern from "Python.h":
         char* ob_bytes
         char* ob_start
     void Py_SET_SIZE(PyByteArrayObject* array, Py_ssize_t size)
+    Py_ssize_t Py_REFCNT(PyByteArrayObject* array)
 
 cdef enum:
     SPARE_BYTES = 400
@@ -26,14 +29,23 @@ cdef enum:
 
 
 cpdef bytearray new_buffer(Py_ssize_t expected_bytes):
+    global finished
     cdef Py_ssize_t size = SPARE_BYTES if expected_bytes < SPARE_BYTES else expected_bytes * 3 // 2
-    cdef bytearray out = PyByteArray_FromStringAndSize(NULL, min(size, RESERVED_BYTES_MAX))
+    cdef bytearray out
+    if size == SPARE_BYTES and finished is not None and Py_REFCNT(<PyByteArrayObject*>finished) == 1:
+        out = finished
+        finished = None
+    else:
+        out = PyByteArray_FromStringAndSize(NULL, min(size, RESERVED_BYTES_MAX))
     Py_SET_SIZE(<PyByteArrayObject*>out, 0)
     PyByteArray_AS_STRING(out)[0] = 0
     return out
 
 
 cpdef bytearray trimmed(bytearray out):
+    global finished
+    if SPARE_BYTES <= (<PyByteArrayObject*>out).ob_alloc < 2 * SPARE_BYTES:
+        finished = out
     return out[:] if (<PyByteArrayObject*>out).ob_alloc > 3 * (len(out) + SPARE_BYTES) else out
 
 

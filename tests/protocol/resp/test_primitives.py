@@ -68,3 +68,14 @@ def test_a_short_reply_does_not_keep_the_room_for_a_long_one():
     add_integer(out, 1)
     assert primitives.trimmed(out) == b":1\r\n"
     assert getsizeof(primitives.trimmed(out)) < 1000
+
+
+@pytest.mark.parametrize("hold", [lambda out: out, memoryview], ids=["reference", "view"])
+def test_a_finished_buffer_is_not_reused_while_it_is_held(hold) -> None:
+    def reply(number: int) -> bytearray:
+        out = primitives.new_buffer(0)
+        add_integer(out, number)
+        return primitives.trimmed(out)
+
+    held = hold(reply(1))
+    assert [bytes(reply(222)), bytes(reply(3)), held] == [b":222\r\n", b":3\r\n", b":1\r\n"]
