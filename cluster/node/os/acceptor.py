@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import os
 import select
 import socket
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.poller import Poller
+from starling.cluster.node.os.transmit import accept, close_socket, receive, send
 from starling.cluster.node.world import PortKind
 
 _PAUSE_S = 0.1
 """How long accepting pauses when the process has run out of descriptors."""
-_Socket: Any = socket.SocketType
-"""socket.socket wraps this C type and its _accept() in Python code, which costs more than the system call."""
-_STREAM = int(socket.SOCK_STREAM)
-_DISCARDED_BYTES = 1 << 16
 _ALREADY_RESET = (errno.EINVAL, errno.ECONNRESET, errno.ENOTCONN)
 """The errors with which macOS refuses to inspect a socket that the peer has reset."""
 
@@ -29,8 +26,9 @@ def is_already_reset(error: Exception) -> bool:
 
 
 class Acceptor:
-    """Accepts connections on a listening socket, and passes each one with its peer address to the `accepted`
-    callback. At most `at_once` are accepted per poll, so that existing clients are served in between.
+    """Accepts connections on a listening socket, and passes each descriptor with its peer address to the
+    `accepted` callback, which owns it unless it raises. At most `at_once` are accepted per poll, so that
+    existing clients are served in between.
 
     If file descriptors are running out, `reclaim` may close another connection and return True. Otherwise the
     new one is closed, with the error that `rejected` returns.
@@ -40,7 +38,7 @@ class Acceptor:
         self,
         poller: Poller,
         sock: socket.socket,
-        accepted: Callable[[socket.socket, Any], None],
+        accepted: Callable[[int, Any], None],
         *,
         at_once: int = 1,
         kind: PortKind = "bus",
@@ -49,7 +47,7 @@ class Acceptor:
     ) -> None:
         self._poller = poller
         self._sock = sock
-        self._accept, self._family = sock._accept, int(sock.family)  # type: ignore[attr-defined]
+        self._accept = partial(accept, sock.fileno())
         self._is_closed = False
         self._pending = select.poll()
         self._pending.register(sock, select.POLLIN)
@@ -77,28 +75,24 @@ class Acceptor:
             if found is None:
                 return
             descriptor, address = found
-            accepted = None
             try:
-                accepted = _Socket(self._family, _STREAM, 0, descriptor)
-                accepted.setblocking(False)  # noqa: FBT003
-                if address is None and self.port:
-                    accepted.close()  # macOS gives no address for an IPv6 peer that has already reset.
-                elif self._admits(descriptor):
-                    self._accepted(accepted, address)
-                else:
-                    self._reject(accepted)
+                # macOS gives no address for an IPv6 peer that has already reset.
+                if address is not None or not self.port:
+                    if self._admits(descriptor):
+                        self._accepted(descriptor, address)
+                        continue
+                    self._reject(descriptor)
             except Exception as error:
-                if accepted is None:
-                    os.close(descriptor)
-                else:
-                    accepted.close()
                 if not is_already_reset(error):
+                    close_socket(descriptor)
                     raise
+            close_socket(descriptor)
+            RESERVE.refill()
 
     def _next(self) -> tuple[int, Any] | None:
         """Returns the descriptor and the peer address of a new connection, if there is one."""
         try:
-            return RESERVE.open(self._accept)  # type: ignore[no-any-return]
+            return RESERVE.open(self._accept)
         except (BlockingIOError, ConnectionAbortedError):
             return None
         except OSError:
@@ -113,13 +107,12 @@ class Acceptor:
             self._rejected()  # This counts and logs the connection that was closed instead.
         return True
 
-    def _reject(self, sock: socket.socket) -> None:
+    def _reject(self, descriptor: int) -> None:
         reply = self._rejected()
-        with contextlib.closing(sock), contextlib.suppress(OSError):
-            sock.send(reply)
+        with contextlib.suppress(OSError):
+            send(descriptor, reply, 0)
             # Closing with unread input resets the connection, and the peer may then miss the reply.
-            sock.recv(_DISCARDED_BYTES)
-        RESERVE.refill()
+            receive(descriptor)
 
     def _resume(self) -> None:
         if not self._is_closed:

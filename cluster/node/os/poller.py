@@ -1,3 +1,4 @@
+# cython: wraparound=False, cdivision=True
 """Serves stream connections in batches, while the event loop waits (event_loop.py).
 
 Each batch reads all ready connections and sends their output only after all have been served. One AOF fsync
@@ -10,22 +11,30 @@ from __future__ import annotations
 import asyncio
 import errno
 import select
-import socket
 import time
 from collections.abc import Callable
-from functools import partial
+from types import MethodType
 from typing import Any
 
 from starling.cluster.node.os.readiness import (
     READING,
     WRITING,
+    borrowed,
     has_hung_up,
     has_unsent_output,
     new_poll_set,
     tcp_idle_times,
 )
 from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
+from starling.cluster.node.os.transmit import (
+    READ_BYTES,
+    SEND_BYTES,
+    Readiness,
+    close_socket,
+    local_address,
+    receive,
+    send,
+)
 from starling.cluster.node.runtime.link_output import LinkOutput
 from starling.cluster.node.world import Endpoint, IdleTimes
 from starling.cluster.server.event_loop import LoopStatistics
@@ -68,6 +77,11 @@ Without retries, a slow reader would seem to make no progress until then.
 
 def _nothing() -> None:
     """Stands in for a callback that is not set."""
+
+
+def _is_temporary(error: Exception) -> bool:
+    """macOS reports a passing lack of buffers as ENOBUFS."""
+    return isinstance(error, BlockingIOError) or (isinstance(error, OSError) and error.errno == errno.ENOBUFS)
 
 
 class Poller:
@@ -116,9 +130,13 @@ class Poller:
         if self._readers.pop(descriptor, None) is not None:
             self.poll_set.unregister(descriptor)
 
-    def adopt(self, accept: Callable[[], Endpoint], sock: socket.socket, peer_name: object) -> None:
+    def adopt(self, accept: Callable[[], Endpoint], descriptor: int, peer_name: object) -> None:
         """Serves an accepted socket, with the handler that `accept` returns."""
-        SocketLink(self, sock, peer_name, accept()).begin()
+        link = SocketLink(self, descriptor, peer_name, accept())
+        try:
+            link.begin()
+        except MemoryError:  # The caller would close the descriptor, which now belongs to the link.
+            return
 
     def will_write(self, link: SocketLink) -> None:
         """Schedules a connection's output for after this batch of reads, or else before the next poll."""
@@ -276,40 +294,36 @@ class Poller:
             link.abort()
 
     def _flush(self) -> None:
-        if not self._writing:
-            return
+        if self._writing:
+            self._flush_links()
+
+    def _flush_links(self) -> None:
         spare, self._spare_links = self._spare_links, None
         writing, self._writing = self._writing, [] if spare is None else spare
         for link in writing:
-            try:
-                link.flush()
-            except Exception as error:
-                link.fail(error)
+            link.flush()
         drop_all(writing)
         self._spare_links = writing
 
 
 class SocketLink(LinkOutput):
     """One TCP or Unix socket connection: it queues output, and passes input to its handler (`endpoint`). It
-    takes ownership of a connected, non-blocking socket. `reads_max` limits the reads each time the socket is
-    ready.
+    takes ownership of a connected, non-blocking descriptor, unless the constructor raises. `reads_max` limits
+    the reads each time the socket is ready.
     """
 
     def __init__(
-        self, poller: Poller, sock: socket.socket, peer_name: Any, endpoint: Endpoint, reads_max: int = 1
+        self, poller: Poller, descriptor: int, peer_name: Any, endpoint: Endpoint, reads_max: int = 1
     ) -> None:
-        own_name = sock.getsockname()
-        if type(own_name) is not tuple:  # Both ends of a Unix socket go by its path.
-            peer_name = own_name = str(own_name), 0
-        self.peer_address: tuple[str, int] = peer_name[:2]
-        self.local_address: tuple[str, int] = own_name[:2]
+        self.local_address = local_address(descriptor)
+        # Both ends of a Unix socket go by its path.
+        self.peer_address: tuple[str, int] = tuple(peer_name)[:2] if peer_name else self.local_address
         self._poller = poller
-        self._sock = sock
         self._endpoint: Endpoint | None = endpoint
         """The handler that receives this connection's events, or None once the connection is closed."""
         self._on_input: Callable[[bytes], None] | None = endpoint.received
         """The handler's received(), looked up once because every read needs it."""
-        self._descriptor = sock.fileno()
+        self._descriptor = descriptor
         self._reads_max = reads_max
         self._watched = 0
         self._queue: list[bytes | bytearray] = []
@@ -345,8 +359,13 @@ class SocketLink(LinkOutput):
     # Called by the endpoint
 
     def write(self, data: bytes | bytearray) -> None:
-        if not self._is_ending and len(data):
-            self._enqueue(data)
+        if size := len(data):
+            self.put(data, size)
+
+    def put(self, data: bytes | bytearray, size: int) -> int:
+        if not self._is_ending:
+            self._enqueue(data, size)
+        return self._queued_bytes if self._is_full else 0
 
     def close(self) -> None:
         if not self._is_ending:
@@ -388,8 +407,11 @@ class SocketLink(LinkOutput):
         return not (self._queue or (is_open_tcp and has_unsent_output(self._descriptor)))
 
     def is_broken(self) -> bool:
+        if self._endpoint is None:  # Another connection may have the descriptor by now.
+            return True
         try:
-            self._sock.getpeername()
+            with borrowed(self._descriptor) as sock:
+                sock.getpeername()
         except OSError:
             return True
         return False
@@ -399,7 +421,7 @@ class SocketLink(LinkOutput):
         return self._is_ending or self._has_peer_closed or has_hung_up(self._descriptor)
 
     def idle_times(self) -> IdleTimes | None:
-        return tcp_idle_times(self._sock)
+        return None if self._endpoint is None else tcp_idle_times(self._descriptor)
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.
@@ -423,58 +445,66 @@ class SocketLink(LinkOutput):
             self._poller.will_write(self)
         reads = 0 if events == _WRITING else self._reads_max
         while reads and self._watched & _READING:
+            data = None
             try:
                 data = receive(self._descriptor)
-            except BlockingIOError:
-                return
-            except OSError as error:
-                self._cannot_receive(reason_of(error))
-                return
-            except MemoryError as error:
-                self.fail(error)
-                return
-            self._poller.cycle_bytes += len(data)
-            try:
+                self._poller.cycle_bytes += len(data)
                 self._received(data)
             except Exception as error:
-                self.fail(error)
+                if data is not None or not isinstance(error, OSError):
+                    self.fail(error)
+                elif not isinstance(error, BlockingIOError):
+                    self._cannot_receive(reason_of(error))
+                return
             reads = reads - 1 if reads > 1 and len(data) == READ_BYTES else 0
 
     def flush(self) -> None:
         """Sends as much queued output as the socket accepts."""
-        queue, left = self._queue, _SENT_BYTES_MAX
-        if not queue:
+        if not self._queue:
             return
         try:
-            while queue and left > 0:
-                if len(queue) > 1 and not self._taken_bytes:
-                    self._join_first()
-                data = queue[0]
-                size = len(data)
-                # A pipeline's buffer goes out whole, or every client would hold one at the same time.
-                if size > (_SENT_BYTES_MAX if type(data) is bytearray else _LARGE_SENT_BYTES_MAX):
-                    left = min(left, _LARGE_SENT_BYTES_MAX)
-                sent = self._send(data, self._taken_bytes)
-                left -= sent
-                self._queued_bytes -= sent
-                self._taken_bytes += sent
-                if self._taken_bytes == size:
-                    drop_first(queue, 1)
-                    self._taken_bytes = 0
-        except BlockingIOError:
-            pass
-        except OSError as error:
-            if error.errno != errno.ENOBUFS:  # macOS reports a passing lack of buffers this way.
+            self._send_queue()
+        except Exception as error:
+            self._after_send(error)
+            return
+        if self._queue or self._is_full or self._is_ending:
+            self._after_send(None)
+
+    def _send_queue(self) -> None:
+        left = _SENT_BYTES_MAX
+        while self._queue and left > 0:
+            if len(self._queue) > 1 and not self._taken_bytes:
+                self._join_first()
+            data = self._queue[0]
+            size = len(data)
+            # A pipeline's buffer goes out whole, or every client would hold one at the same time.
+            if size > (_SENT_BYTES_MAX if type(data) is bytearray else _LARGE_SENT_BYTES_MAX):
+                left = min(left, _LARGE_SENT_BYTES_MAX)
+            sent = self._send(data, self._taken_bytes)
+            left -= sent
+            self._queued_bytes -= sent
+            self._taken_bytes += sent
+            if self._taken_bytes == size:
+                drop_first(self._queue, 1)
+                self._taken_bytes = 0
+
+    def _after_send(self, error: Exception | None) -> None:
+        """Handles a socket that has failed, is or was full, or is to be closed."""
+        try:
+            if error is None or _is_temporary(error):
+                self._is_full = bool(self._queue)
+                self._watch(self._watched | _WRITING if self._is_full else self._watched & ~_WRITING)
+                if self._is_full and not self._will_retry:
+                    self._will_retry = True
+                    self._poller.loop.call_later(_RETRY_S, self._retry)
+                if self._is_ending and not self._is_full:
+                    self._finish()
+            elif isinstance(error, OSError):
                 self._cannot_send(reason_of(error))
-                return
-        if queue or self._is_full:
-            self._is_full = bool(queue)
-            self._watch(self._watched | _WRITING if queue else self._watched & ~_WRITING)
-            if queue and not self._will_retry:
-                self._will_retry = True
-                self._poller.loop.call_later(_RETRY_S, self._retry)
-        if self._is_ending and not queue:
-            self._finish()
+            else:
+                self.fail(error)
+        except Exception as failure:
+            self.fail(failure)
 
     # Overridden by TlsLink
 
@@ -500,12 +530,12 @@ class SocketLink(LinkOutput):
         # Unregister explicitly: a forked child may still hold the socket, and close() alone would then leave
         # it in the poll set.
         self._watch(0)
-        self._sock.close()
-        self._queue.clear()
+        close_socket(self._descriptor)
+        drop_all(self._queue)
         self._queued_bytes = 0
         self._poller.links[self._descriptor] = None
-        if self._poller.is_in_batch:
-            self._poller.after_batch.append(partial(endpoint.closed, reason))
+        if self._poller.is_in_batch:  # A bound method is a cheaper partial().
+            self._poller.after_batch.append(MethodType(endpoint.closed, reason))
         else:
             self._poller.loop.call_soon(endpoint.closed, reason)
 
@@ -522,7 +552,10 @@ class SocketLink(LinkOutput):
         self._has_peer_closed = True
         self.pause_reading()
         # isinstance() with the HalfCloseEndpoint protocol would cost as much as accepting the connection.
-        getattr(self._endpoint, "peer_closed", self.close)()
+        if (peer_closed := getattr(self._endpoint, "peer_closed", None)) is None:
+            self.close()
+        else:
+            peer_closed()
 
     def _cannot_receive(self, reason: str) -> None:
         """Reports the end of the input at once, since closed() follows the other requests of this batch. A
@@ -548,11 +581,10 @@ class SocketLink(LinkOutput):
         self._watch(0)
         self._poller.loop.call_later(_GRACE_S, self._end, reason)
 
-    def _enqueue(self, data: bytes | bytearray) -> None:
+    def _enqueue(self, data: bytes | bytearray, size: int) -> None:
         if not self._queue:
             self._poller.will_write(self)
         self._queue.append(data)
-        size = len(data)
         self._queued_bytes += size
         self._poller.cycle_bytes += size
         if self._queued_bytes > _MERGE_BYTES_MAX and not (self._is_full or self._poller.is_in_batch):
@@ -570,14 +602,6 @@ class SocketLink(LinkOutput):
             self._queue[:count] = [b"".join(self._queue[:count])]
 
     def _watch(self, events: int) -> None:
-        """Sets the socket's events. With none it is unregistered, or epoll would keep reporting a hang-up."""
-        before = self._watched
-        if events == before:
-            return
-        if not events:
-            self._poller.poll_set.unregister(self._descriptor)
-        elif before:
-            self._poller.poll_set.modify(self._descriptor, events)
-        else:
-            self._poller.poll_set.register(self._descriptor, events)
-        self._watched = events
+        if events != self._watched:
+            self._poller._readiness.watch(self._descriptor, self._watched, events)
+            self._watched = events

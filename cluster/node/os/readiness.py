@@ -80,6 +80,32 @@ def new_poll_set() -> PollSet:
     return SelectorPollSet()
 
 
+def change_events(poll_set: PollSet, descriptor: int, before: int, events: int) -> None:
+    if not events:
+        poll_set.unregister(descriptor)
+    elif before:
+        poll_set.modify(descriptor, events)
+    else:
+        poll_set.register(descriptor, events)
+
+
+class _Borrowed(socket.SocketType):
+    """socket.socket wraps this C type in Python code, which costs more than a system call."""
+
+    def __enter__(self) -> socket.socket:
+        if self.timeout:  # An extension may have set a default.
+            self.settimeout(0)
+        return self  # type: ignore[return-value]
+
+    def __exit__(self, *_error: object) -> None:
+        self.detach()
+
+
+def borrowed(descriptor: int) -> _Borrowed:
+    """Lends a socket object to a `with` block, after which the descriptor stays open. Raises OSError."""
+    return _Borrowed(-1, socket.SOCK_STREAM, 0, descriptor)
+
+
 def has_unsent_output(descriptor: int) -> bool:
     """Returns whether a TCP socket has data to send, and was not reset. Only Linux reports that."""
     poll = select.poll()
@@ -98,11 +124,12 @@ def has_hung_up(descriptor: int) -> bool:
     return bool(events and events[0][1] & _HANG_UP)
 
 
-def tcp_idle_times(sock: socket.socket) -> IdleTimes | None:
+def tcp_idle_times(descriptor: int) -> IdleTimes | None:
     if MULTIPLEXING_API != "epoll":  # Other systems lack TCP_INFO, or leave these fields empty.
         return None
     try:
-        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_TIMES.size)
+        with borrowed(descriptor) as sock:
+            info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_TIMES.size)
     except OSError:
         return None
     return IdleTimes(*_TCP_INFO_TIMES.unpack(info)) if len(info) == _TCP_INFO_TIMES.size else None

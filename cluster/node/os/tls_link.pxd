@@ -14,6 +14,7 @@ cdef class TlsLink(SocketLink):
     cdef bytes _encrypted
     cdef Py_ssize_t _encrypted_of_bytes
 
+    cpdef begin(self)
     cdef _received(self, bytes data)
     @cython.locals(texts=list)
     cdef _decrypt(self, bytes data)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 from starling.cluster.node.os.poller import Poller, SocketLink
-from starling.cluster.node.os.readiness import READING
+from starling.cluster.node.os.readiness import READING, borrowed
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import send
 from starling.cluster.node.world import Endpoint
@@ -37,7 +37,7 @@ class TlsLink(SocketLink):
     def __init__(
         self,
         poller: Poller,
-        sock: socket.socket,
+        descriptor: int,
         peer_name: object,
         endpoint: Endpoint,
         context: ssl.SSLContext,
@@ -53,8 +53,6 @@ class TlsLink(SocketLink):
         native: Any = getattr(self._tls, "_sslobj", self._tls)
         self._read_plain, self._write_plain = native.read, native.write
         self._write_incoming, self._read_outgoing = self._incoming.write, self._outgoing.read
-        # This registers the link with the poller, so it comes after the calls that can fail.
-        SocketLink.__init__(self, poller, sock, peer_name, endpoint, reads_max)
         self.is_connected = self.has_timed_out = False
         self._failure = ""
         self._encrypted = b""
@@ -63,6 +61,11 @@ class TlsLink(SocketLink):
         sent.
         """
         self._timer = poller.loop.call_later(handshake_s, self._time_out, handshake_s)
+        try:  # This registers the link with the poller, so it comes after the calls that can fail.
+            SocketLink.__init__(self, poller, descriptor, peer_name, endpoint, reads_max)
+        except Exception:
+            self._timer.cancel()
+            raise
 
     def _time_out(self, handshake_s: float) -> None:
         self.has_timed_out = True
@@ -132,7 +135,7 @@ class TlsLink(SocketLink):
         them.
         """
         if not self._queue and not self._is_ending:
-            self._enqueue(b"")
+            self._enqueue(b"", 0)
         elif self._outgoing.pending > _PIECE_BYTES:
             self._end("the peer is not reading TLS control records")
 
@@ -173,7 +176,8 @@ class TlsLink(SocketLink):
                 self._tls.unwrap()
         with contextlib.suppress(OSError):
             self._send(b"", 0)
-            self._sock.shutdown(socket.SHUT_WR)
+            with borrowed(self._descriptor) as sock:
+                sock.shutdown(socket.SHUT_WR)
         self._watch(READING)
         self._timer.cancel()
         self._timer = self._poller.loop.call_later(SHUTDOWN_S, self.abort)

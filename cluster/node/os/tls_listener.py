@@ -25,6 +25,7 @@ from functools import partial
 from starling.cluster.node.os.acceptor import Acceptor, is_already_reset
 from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.tls_link import TlsLink
+from starling.cluster.node.os.transmit import close_socket
 from starling.cluster.node.world import Endpoint, PortKind
 
 HANDSHAKE_S = 60.0
@@ -45,11 +46,11 @@ _FEW_HANDSHAKES = 16
 class _Waiting:
     """A connection whose handshake has not begun. Its input stays in the kernel."""
 
-    __slots__ = ("_listener", "peer_name", "since_s", "sock")
+    __slots__ = ("_listener", "descriptor", "peer_name", "since_s")
 
-    def __init__(self, listener: TlsListener, sock: socket.socket, peer_name: object, since_s: float) -> None:
+    def __init__(self, listener: TlsListener, descriptor: int, peer_name: object, since_s: float) -> None:
         self._listener = listener
-        self.sock = sock
+        self.descriptor = descriptor
         self.peer_name = peer_name
         self.since_s = since_s
 
@@ -60,7 +61,7 @@ class _Waiting:
     @property
     def has_hung_up(self) -> bool:
         poll = select.poll()
-        poll.register(self.sock, getattr(select, "POLLRDHUP", select.POLLHUP))
+        poll.register(self.descriptor, getattr(select, "POLLRDHUP", select.POLLHUP))
         return bool(poll.poll(0))
 
     def abort(self) -> None:
@@ -74,7 +75,7 @@ class TlsListener:
         self,
         poller: Poller,
         sock: socket.socket,
-        accept: Callable[[socket.socket], Endpoint],
+        accept: Callable[[int], Endpoint],
         context: Callable[[], ssl.SSLContext],
         kind: PortKind,
         rejected: Callable[[], object],
@@ -120,28 +121,30 @@ class TlsListener:
             self.drop(each)
 
     def drop(self, waiting: _Waiting) -> None:
+        if waiting not in self.silent and waiting not in self.queued:
+            return  # Another connection may have its descriptor by now.
         self.silent.pop(waiting, None)
         self.queued.pop(waiting, None)
-        self._poller.remove_reader(waiting.sock.fileno())
-        waiting.sock.close()
+        self._poller.remove_reader(waiting.descriptor)
+        close_socket(waiting.descriptor)
 
     def _reject(self) -> bytes:
         """Counts a rejected connection. No error reply can be sent before a TLS handshake."""
         self._rejected()
         return b""
 
-    def _accepted(self, sock: socket.socket, peer_name: object) -> None:
+    def _accepted(self, descriptor: int, peer_name: object) -> None:
         if self.waiting_count >= WAITING_MAX:
             larger = max(self.silent, self.queued, key=len)
             self.drop(next(iter(larger)))
             self._rejected()
-        waiting = _Waiting(self, sock, peer_name, self._loop.time())
+        waiting = _Waiting(self, descriptor, peer_name, self._loop.time())
         self._advance_within(SILENT_S)
-        self._poller.add_reader(sock.fileno(), partial(self._readable, waiting))
+        self._poller.add_reader(descriptor, partial(self._readable, waiting))
         self.silent[waiting] = None
 
     def _readable(self, waiting: _Waiting) -> None:
-        self._poller.remove_reader(waiting.sock.fileno())
+        self._poller.remove_reader(waiting.descriptor)
         del self.silent[waiting]
         self.queued[waiting] = None
         self._advance_within(0)
@@ -207,14 +210,16 @@ class TlsListener:
 
     def _begin(self, waiting: _Waiting) -> None:
         del self.queued[waiting]
-        sock = waiting.sock
+        descriptor = waiting.descriptor
         try:
             if self.queued:
                 self._advance_within(0)
-            endpoint = self._accept(sock)
-            link = TlsLink(self._poller, sock, waiting.peer_name, endpoint, self._context(), HANDSHAKE_S)
+            endpoint = self._accept(descriptor)
+            link = TlsLink(
+                self._poller, descriptor, waiting.peer_name, endpoint, self._context(), HANDSHAKE_S
+            )
         except Exception as error:
-            sock.close()
+            close_socket(descriptor)
             if not is_already_reset(error):
                 raise
             return

@@ -32,6 +32,7 @@ from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, par
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.poller import SocketLink
+from starling.cluster.node.os.readiness import borrowed
 from starling.cluster.node.os.resolver import Resolver
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
@@ -247,9 +248,10 @@ class OsWorld:
         set_stream_options(sock, self.keepalive_s)
         self._tcp_listeners.add(sock)
 
-        def prepare(accepted: socket.socket) -> Endpoint:
+        def prepare(descriptor: int) -> Endpoint:
             if not INHERITS_SOCKET_OPTIONS:
-                set_stream_options(accepted, self.keepalive_s)
+                with borrowed(descriptor) as accepted:
+                    set_stream_options(accepted, self.keepalive_s)
             return accept()
 
         if tls is None:
@@ -287,9 +289,10 @@ class OsWorld:
     def _serve(self, sock: socket.socket, accept: Callable[[], Endpoint], kind: PortKind) -> Acceptor:
         adopt = partial(self._poller.adopt, accept)
 
-        def prepare_and_adopt(accepted: socket.socket, peer_name: object) -> None:
-            set_stream_options(accepted, self.keepalive_s)
-            adopt(accepted, peer_name)
+        def prepare_and_adopt(descriptor: int, peer_name: object) -> None:
+            with borrowed(descriptor) as accepted:
+                set_stream_options(accepted, self.keepalive_s)
+            adopt(descriptor, peer_name)
 
         rejected = partial(self._rejected, kind)
         listener = Acceptor(
@@ -353,15 +356,16 @@ class OsWorld:
         try:
             async with asyncio.timeout_at(ends_s):
                 sock, peer = await connected_socket(self._resolver, self.source_host, host, port)
-            with contextlib.ExitStack() as on_failure:
-                on_failure.callback(sock.close)
+            with sock:
                 set_stream_options(sock, self.keepalive_s, stall_ms)
                 if by_tls:
                     context, left_s = self._tls.outgoing(), ends_s - self.loop.time()
-                    link = TlsLink(self._poller, sock, peer, endpoint, context, left_s, _OUTGOING_READS_MAX)
+                    link = TlsLink(
+                        self._poller, sock.fileno(), peer, endpoint, context, left_s, _OUTGOING_READS_MAX
+                    )
                 else:
-                    link = SocketLink(self._poller, sock, peer, endpoint, _OUTGOING_READS_MAX)
-                on_failure.pop_all()
+                    link = SocketLink(self._poller, sock.fileno(), peer, endpoint, _OUTGOING_READS_MAX)
+                sock.detach()
         except (OSError, OverflowError) as error:
             endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
         except Exception as error:

@@ -22,6 +22,11 @@ class LinkOutput:
     def unsent_bytes(self) -> int:
         raise NotImplementedError
 
+    def put(self, data: bytes | bytearray, _size: int) -> int:
+        """Calls write() for data of that size, which is not 0, and returns unsent_bytes()."""
+        self.write(data)
+        return self.unsent_bytes()
+
 
 class _Adapter(LinkOutput):
     def __init__(self, link: Writable) -> None:

@@ -6,65 +6,61 @@ import errno
 import os
 import socket
 
+import pytest
+
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.sockets import stream_socket
+from starling.cluster.node.os.transmit import accept
 from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import run_until
 
 
-class ExhaustedSocket(socket.socket):
-    """A listening socket whose first accept() fails with EMFILE."""
+def test_connections_are_accepted_after_a_descriptor_shortage(
+    world: OsWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refusals = [OSError(errno.EMFILE, "Too many open files")]
 
-    refusals = 1
+    def refuse_once(listener: int) -> tuple[int, object]:
+        if refusals:
+            raise refusals.pop()
+        return accept(listener)
 
-    def _accept(self) -> tuple[int, object]:
-        if self.refusals:
-            self.refusals -= 1
-            raise OSError(errno.EMFILE, "Too many open files")
-        return super()._accept()
-
-
-def test_connections_are_accepted_after_a_descriptor_shortage(world: OsWorld) -> None:
-    listening = stream_socket("127.0.0.1", 0, 10)
-    exhausted = ExhaustedSocket(listening.family, listening.type, 0, listening.detach())
-    exhausted.setblocking(False)
-    connections: list[tuple[socket.socket, object]] = []
+    monkeypatch.setattr("starling.cluster.node.os.acceptor.accept", refuse_once)
+    exhausted = stream_socket("127.0.0.1", 0, 10)
+    connections: list[tuple[int, object]] = []
     acceptor = Acceptor(
         world.loop.poller, exhausted, lambda *connection: connections.append(connection), at_once=10
     )
     clients = [socket.create_connection(("127.0.0.1", acceptor.port)) for _ in range(3)]
     run_until(world, lambda: len(connections) == 3)
     assert [address for _, address in connections] == [client.getsockname() for client in clients]
-    assert not any(accepted.getblocking() for accepted, _ in connections)
+    assert not any(os.get_blocking(accepted) for accepted, _ in connections)
     acceptor.close()
     acceptor.close()
-    for each in (*clients, *(accepted for accepted, _ in connections)):
+    for each in (*clients, *(socket.socket(fileno=accepted) for accepted, _ in connections)):
         each.close()
 
 
-class ResetSocket(socket.socket):
-    """A listening socket whose first peer has no address, as on macOS after an early reset."""
+def test_connections_that_were_reset_early_are_dropped_silently(
+    world: OsWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    anonymous = [None]
 
-    anonymous = 1
+    def hide_first_peer(listener: int) -> tuple[int, object]:
+        """As on macOS after an early reset."""
+        accepted, address = accept(listener)
+        return accepted, anonymous.pop() if anonymous else address
 
-    def _accept(self) -> tuple[int, object]:
-        accepted, address = super()._accept()
-        self.anonymous -= 1
-        return accepted, address if self.anonymous else None
-
-
-def test_connections_that_were_reset_early_are_dropped_silently(world: OsWorld) -> None:
-    listening = stream_socket("127.0.0.1", 0, 10)
-    resetting = ResetSocket(listening.family, listening.type, 0, listening.detach())
-    resetting.setblocking(False)
+    monkeypatch.setattr("starling.cluster.node.os.acceptor.accept", hide_first_peer)
+    resetting = stream_socket("127.0.0.1", 0, 10)
     addresses, errors = [], []
     world.on_error = lambda _where, error: errors.append(error)
 
-    def inspect(accepted: socket.socket, address: object) -> None:
+    def inspect(accepted: int, address: object) -> None:
         addresses.append(address)
         if len(addresses) == 1:
             raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
-        accepted.close()
+        os.close(accepted)
 
     acceptor = Acceptor(world.loop.poller, resetting, inspect)
     clients = [socket.create_connection(("127.0.0.1", acceptor.port), 5) for _ in range(3)]
@@ -80,11 +76,11 @@ def test_a_failing_handler_loses_one_connection_and_the_next_may_close_the_liste
     errors, served = [], []
     world.on_error = lambda _where, error: errors.append(str(error))
 
-    def handle(accepted: socket.socket, address: object) -> None:
+    def handle(accepted: int, address: object) -> None:
         if not errors:
             raise RuntimeError("broken")
         served.append(address)
-        accepted.close()
+        os.close(accepted)
         acceptor.close()
 
     acceptor = Acceptor(world.loop.poller, stream_socket("127.0.0.1", 0, 10), handle, at_once=10)

@@ -20,7 +20,7 @@ def connect(world):
         own.setblocking(False)
         peers.append(peer)
         endpoint = SimpleNamespace(received=received, closed=lambda _: None)
-        return SocketLink(world.loop.poller, own, "", endpoint), peer
+        return SocketLink(world.loop.poller, own.detach(), "", endpoint), peer
 
     yield connect
     for peer in peers:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import select
 import socket
 from contextlib import ExitStack
@@ -142,3 +143,15 @@ def test_a_large_write_is_sent_in_steps(world: OsWorld) -> None:
         connected(world, stack, [end])
         end.link.write(bytes(10 << 20))
         assert end.link.unsent_bytes() >= 9 << 20
+
+
+def test_a_closed_link_ignores_the_next_owner_of_its_descriptor(world: OsWorld) -> None:
+    end = Recorder()
+    with ExitStack() as stack:
+        connected(world, stack, [end])
+        (other,) = connected(world, stack, [Recorder()])
+        descriptor = end.link.socket_state().descriptor
+        end.link.abort()
+        stack.callback(os.close, os.dup2(other.fileno(), descriptor))
+        end.link.abort()
+        assert (end.link.is_broken(), end.link.idle_times()) == (True, None)
