@@ -56,7 +56,8 @@ class Sessions:
         self._server.sessions.pop(session.id, None)
         self._server.watches.forget(session)
         self._server.pubsub_of(session).forget(session)
-        self._server.maintenance.forget(session)
+        if self._server.maintenance.subscribers:
+            self._server.maintenance.forget(session)
         if session.monitors:
             self._server.monitors.forget(session)
         if session.tracking is not None:

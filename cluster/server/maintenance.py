@@ -38,7 +38,7 @@ class MaintenanceNotifications:
         self._options = options
         self._core = core
         self._clock = clock
-        self._subscribers: dict[int, Session] = {}
+        self.subscribers: dict[int, Session] = {}
         self._relaxed: set[int] = set()
         """The IDs of the clients that got a SMIGRATING and no SMIGRATED since."""
         self._exports: dict[str, int] = {}
@@ -47,10 +47,10 @@ class MaintenanceNotifications:
         self._sent_ms = 0
 
     def subscribe(self, session: Session) -> None:
-        self._subscribers[session.id] = session
+        self.subscribers[session.id] = session
 
     def forget(self, session: Session) -> None:
-        self._subscribers.pop(session.id, None)
+        self.subscribers.pop(session.id, None)
         self._relaxed.discard(session.id)
 
     def export_started(self, migration_id: str, slots: int) -> None:
@@ -77,7 +77,7 @@ class MaintenanceNotifications:
 
     @property
     def _has_audience(self) -> bool:
-        return bool(self._subscribers) and self._options.cluster_maintenance_notifications
+        return bool(self.subscribers) and self._options.cluster_maintenance_notifications
 
     def _is_migration(self, source_id: str, target_id: str) -> bool:
         core = self._core
@@ -99,7 +99,7 @@ class MaintenanceNotifications:
         moves = self._take_moves(self._core) if is_due else []
         if moves or has_ended:
             self._send_migrated(self._core, moves)
-        if is_exporting and len(self._relaxed) < len(self._subscribers):
+        if is_exporting and len(self._relaxed) < len(self.subscribers):
             self._send_migrating(self._core)
 
     def _take_moves(self, core: Core) -> list[_Move]:
@@ -121,7 +121,7 @@ class MaintenanceNotifications:
         epoch = max((target.config_epoch for _, target, _ in moves), default=core.current_epoch)
         named = [f"{source.node_id} {target.node_id}".encode() for source, target, _ in moves]
         number = _event_number(epoch, named + texts)
-        for session in list(self._subscribers.values()):
+        for session in list(self.subscribers.values()):
             if session.protocol == 3 and (moves or session.id in self._relaxed):
                 session.deliver(Push([b"SMIGRATED", number, _triples(core, session, moves, texts)]))
         self._relaxed.clear()
@@ -132,7 +132,7 @@ class MaintenanceNotifications:
             slots |= each
         number = _event_number(core.current_epoch, [name.encode() for name in self._exports])
         push = Push([b"SMIGRATING", number, _ranges_text(slots)])
-        for session in list(self._subscribers.values()):
+        for session in list(self.subscribers.values()):
             if session.protocol == 3 and session.id not in self._relaxed:
                 self._relaxed.add(session.id)
                 session.deliver(push)

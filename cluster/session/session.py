@@ -266,7 +266,8 @@ class Session:
         watched keys.
         """
         unread, unsent = self.connection.input_bytes(), self.connection.output_bytes()
-        total = SESSION_BYTES + unread + unsent + self.queued_bytes
+        total = SESSION_BYTES  # Within the sum, it would make each term a Python integer.
+        total += unread + unsent + self.queued_bytes
         if self.context is not None:
             for arg in self.context.argv:
                 total += len(arg)

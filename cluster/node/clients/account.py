@@ -10,12 +10,13 @@ from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link
 from starling.cluster.server.buffers import SLACK_SHARE, Buffers, SharedOutput
-from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.session import SESSION_BYTES, Kind, Session
 from starling.protocol.resp.large_bulks import is_large
 
 _WRITE_OVERHEAD_BYTES: Final = 80
 """The memory of a queued write beyond its bytes."""
 _LISTED_BYTES_MIN: Final = 1 << 14
+_IDLE_BYTES: Final = SESSION_BYTES
 
 
 class MemoryAccount:
@@ -30,13 +31,19 @@ class MemoryAccount:
         replies: ReplyQueue,
         router: RequestRouter | None,
     ) -> None:
-        self._buffers, self._session, self._link = buffers, session, link
+        self._buffers, self.session, self._link = buffers, session, link
         self._requests, self._replies, self._router = requests, replies, router
         self._output = output_of(link)
         self._shared: SharedOutput | None = None
         self.written_bytes = 0
         self.delayed_bytes = 0
         """The size of the ready replies while they wait for the replication stream to be sent."""
+        self.counted_bytes = -1
+        """This client's part of `ClientMemory.total_bytes`, or -1 if it is not tracked."""
+
+    def is_idle(self) -> bool:
+        """Returns whether the client was last counted without buffers, and has no unparsed input now."""
+        return self.counted_bytes <= _IDLE_BYTES and not self.input_bytes()
 
     def input_bytes(self) -> int:
         return self._requests.size_bytes() + (0 if self._router is None else self._router.request_bytes())
@@ -61,7 +68,7 @@ class MemoryAccount:
         """Returns whether the client is within client-query-buffer-limit, which covers all that is routed."""
         size = self.input_bytes()
         if self._router is not None:
-            size += self.routed_reply_bytes() + self._session.queued_bytes
+            size += self.routed_reply_bytes() + self.session.queued_bytes
         if size >= _LISTED_BYTES_MIN:
             self.exempt()
         if size > limit_bytes and self._router is not None:
@@ -72,10 +79,10 @@ class MemoryAccount:
 
     def exempt(self) -> None:
         """Keeps the buffers from causing eviction, until they are empty."""
-        self._buffers.clients[self._session.id] = self
+        self._buffers.clients[self.session.id] = self
 
     def close(self) -> None:
-        self._buffers.clients.pop(self._session.id, None)
+        self._buffers.clients.pop(self.session.id, None)
         if self._shared is not None:
             self._shared.clear()
 
@@ -83,11 +90,11 @@ class MemoryAccount:
         exact_bytes = self._requests.unparsed_bytes
         if self._router is None:
             return exact_bytes
-        size = self.input_bytes() + self.routed_reply_bytes() + self._session.queued_bytes
+        size = self.input_bytes() + self.routed_reply_bytes() + self.session.queued_bytes
         return size + (size - exact_bytes) // SLACK_SHARE if size >= _LISTED_BYTES_MIN else 0
 
     def unread_output_bytes(self) -> int:
-        if self._session.kind is Kind.REPLICA:  # The replication state counts these.
+        if self.session.kind is Kind.REPLICA:  # The replication state counts these.
             return 0
         state, own_bytes = self._link.socket_state(), self.unsent_bytes()
         if self._shared is not None and self.shared_output().size_bytes:

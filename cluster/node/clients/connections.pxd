@@ -19,10 +19,11 @@ from starling.protocol.resp.large_bulks cimport is_large
 from starling.protocol.resp.primitives cimport trimmed
 
 cdef long long BACKED_UP_BYTES, HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS, UNPARSED_BYTES_PAUSE
-cdef object _REPLICA, _OPEN, _BLOCKED, _ENDED, _CLOSING
-cdef object _LATER, _NO_REPLY
+cdef int _NEW, _OPEN, _WAITING, _BLOCKED, _ENDED, _ENDED_WAITING, _CLOSING, _CLOSED
+cdef int _ADMIT, _WAIT, _BLOCK, _REPLY, _END, _STOP, _FREE
+cdef object _REPLICA, _LATER, _NO_REPLY
 cdef list _NO_ARGUMENTS
-cdef tuple _READING, _WAITING
+cdef tuple _NEXT_STATES
 
 
 cdef class ClientConnection(WaitingConnection):
@@ -38,12 +39,18 @@ cdef class ClientConnection(WaitingConnection):
     cdef LinkOutput _output
     cdef StallCheck _stall_check
     cdef OutputLimit _output_limit
-    cdef object _state, _origin, _link, _timer
+    cdef int _state
+    cdef object _origin, _link, _timer
     cdef bint _is_running, _is_yielding, _is_paused, _is_limited
     cdef long long _began_offset, _timer_ms, _unsent_before_bytes
     cdef object __weakref__
 
-    cdef _apply(self, object event)
+    @cython.locals(before=cython.int)
+    cdef _apply(self, int event)
+    @cython.final
+    cdef inline bint _is_reading(self) noexcept
+    @cython.final
+    cdef inline bint _is_waiting(self) noexcept
     @cython.locals(context=Context, local_address=tuple, session=Session)
     cpdef admit(self, object link, StallCheck stall_check)
     cpdef connected(self, object link)
@@ -52,34 +59,51 @@ cdef class ClientConnection(WaitingConnection):
     cpdef _free(self)
     cdef _drop_pending(self)
     cpdef run(self)
+    cdef _fail(self, object error)
     @cython.locals(is_last=cython.bint, due_ms=cython.longlong)
     cdef _run(self)
-    cdef bint _may_serve(self) except -1
+    @cython.final
+    cdef inline bint _may_serve(self) except -1
     @cython.locals(clock=Clock, began_ns=cython.longlong, context=Context)
-    cdef _serve_requests(self)
-    @cython.locals(engine=Engine)
-    cdef _serve_until(self, long long ends_ns)
+    @cython.final
+    cdef inline _serve_requests(self)
+    @cython.final
+    cdef inline _serve_until(self, long long ends_ns)
+    cdef _reject_input(self, object error)
+    cdef _reject_timed_out(self)
+    cdef _begin_wait(self)
+    cdef _yield(self)
     cdef _wake_at(self, long long when_ms)
     cpdef wait_changed(self)
     cdef _check_cancel(self)
     @cython.locals(context=Context)
     cpdef finish(self, object reply)
     @cython.locals(began_offset=cython.longlong, need=AckRequirement, size=Py_ssize_t, total=Py_ssize_t)
-    cdef _add_reply(self, object reply, list argv)
+    @cython.final
+    cdef inline _add_reply(self, object reply, list argv)
+    cdef _check_reply(self, Py_ssize_t total_bytes, Py_ssize_t size_bytes)
     cpdef deliver(self, object value)
     cpdef write(self, object data)
     @cython.locals(acks=WriteAcks, now_ms=cython.longlong, was_full=cython.bint)
     cpdef release(self, bint abort=*)
-    cdef _send_late(self)
-    cdef bint _awaits_stream(self) except -1
+    @cython.final
+    cdef inline _send_late(self)
+    @cython.final
+    cdef inline bint _awaits_stream(self) except -1
     @cython.locals(size=Py_ssize_t)
     cpdef send(self)
-    cdef _write_ready(self, bytearray out)
-    @cython.locals(size=Py_ssize_t)
-    cdef _write(self, object data)
+    @cython.final
+    cdef inline _write_ready(self, bytearray out)
+    cdef _end(self)
+    cdef _write_pieces(self, bytearray out)
+    @cython.final
+    cdef inline _write(self, object data, Py_ssize_t size)
+    @cython.final
+    cdef inline _apply_limits(self)
     @cython.locals(may_grow=cython.bint, must_pause=cython.bint)
-    cdef _apply_limits(self)
+    cdef _limit_input(self)
     cdef _update_login(self)
+    cpdef bint check_output(self, Py_ssize_t unwritten_bytes=*, Py_ssize_t counted_bytes_min=*) except -1
     cpdef Py_ssize_t input_bytes(self) except -1
     cpdef Py_ssize_t output_bytes(self) except -1
     cpdef Py_ssize_t unsent_bytes(self) except -1

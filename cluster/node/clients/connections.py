@@ -28,7 +28,7 @@ from starling.cluster.node.clients.requests import RequestQueue
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.clients.stalls import TIMED_OUT, StallCheck
-from starling.cluster.node.clients.states import TRANSITIONS, Event, State
+from starling.cluster.node.clients.states import NEXT_STATES, Event, State
 from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link, Timer
 from starling.cluster.server.client_info import describe
@@ -55,13 +55,13 @@ SLICE_NS: Final = 2_000_000
 RECHECK_NS: Final = 1_000_000
 """The minimum interval between two checks that this node did not lose its slots while suspended or busy."""
 _SENTINEL_LIMITS: Final = Limits(SENTINEL_BYTES_MAX, SENTINEL_BYTES_MAX, 2 * SUBSCRIPTIONS_MAX)
-# Looking up an enum member costs as much as looking up a key.
-_OPEN, _BLOCKED, _ENDED, _CLOSING = State.OPEN, State.BLOCKED, State.ENDED, State.CLOSING
+# Looking up an enum member costs as much as looking up a key. These are C integers in the compiled build.
+_NEW, _OPEN, _WAITING, _BLOCKED, _ENDED, _ENDED_WAITING, _CLOSING, _CLOSED = map(int, State)
+_ADMIT, _WAIT, _BLOCK, _REPLY, _END, _STOP, _FREE = map(int, Event)
+_NEXT_STATES: Final = NEXT_STATES
 _REPLICA = Kind.REPLICA
 _LATER, _NO_REPLY = LATER, NO_REPLY
 _NO_ARGUMENTS: Final[list[bytes]] = []
-_READING: Final = (State.OPEN, State.WAITING, State.BLOCKED)
-_WAITING: Final = (State.WAITING, State.BLOCKED, State.ENDED_WAITING)
 
 
 class RelayedLink(Protocol):
@@ -81,7 +81,7 @@ class ClientConnection(WaitingConnection):
 
     def __init__(self, clients: Clients, origin: ClientOrigin, router: RequestRouter | None = None) -> None:
         self._clients, self._origin, self._router = clients, origin, router
-        self._state = State.NEW
+        self._state = _NEW
         self._link: Link | None = None
         self._requests = RequestQueue(_SENTINEL_LIMITS if origin.is_sentinel else clients.limits)
         self._replies = ReplyQueue(router)
@@ -99,13 +99,19 @@ class ClientConnection(WaitingConnection):
         self.pending_stream_bytes: Callable[[], int] | None = None
         """For a replica's connection, returns how many bytes of the replication stream are still unsent."""
 
-    def _apply(self, event: Event) -> None:
+    def _apply(self, event: int) -> None:
         before = self._state
-        self._state = TRANSITIONS[before].get(event, before)
-        if self._state is _CLOSING and before is not _CLOSING:
+        self._state = _NEXT_STATES[before][event]
+        if self._state == _CLOSING and before != _CLOSING:
             self.session.close_after_reply = True
             self._requests.clear()
             self._clients.engine.cancel_wait(self.session)
+
+    def _is_reading(self) -> bool:
+        return self._state in (_OPEN, _WAITING, _BLOCKED)
+
+    def _is_waiting(self) -> bool:
+        return self._state in (_WAITING, _BLOCKED, _ENDED_WAITING)
 
     # Events of the link
 
@@ -116,7 +122,7 @@ class ClientConnection(WaitingConnection):
         """Like connected(), for a client that standalone-port may have held for a while."""
         clients, origin, local_address = self._clients, self._origin, link.local_address
         if (refusal := clients.refusal(origin, link)) is not None:
-            self._apply(Event.FREE)
+            self._apply(_FREE)
             clients.refused += 1
             link.write(refusal)
             link.close()
@@ -124,12 +130,12 @@ class ClientConnection(WaitingConnection):
         self._link, self._output, self._stall_check = link, output_of(link), stall_check
         clients.server.clock.refresh()
         session = self.session = clients.engine.open(
-            format_address(link.peer_address), format_address(local_address), self.deliver, self._kill
+            format_address(link.peer_address), clients.local_name(local_address), self.deliver, self._kill
         )
         self.account = MemoryAccount(
             clients.server.buffers, session, link, self._requests, self._replies, self._router
         )
-        self._apply(Event.ADMIT)
+        self._apply(_ADMIT)
         by_ipv6 = bool(local_address[1]) and ":" in local_address[0]
         session.origin = origin._replace(by_ipv6=True) if by_ipv6 else origin
         session.connection, session.readonly = self, origin.by_replica_port
@@ -145,36 +151,38 @@ class ClientConnection(WaitingConnection):
             clients.memory.track(self)
 
     def received(self, data: bytes) -> None:
-        clients = self._clients
-        if self._state not in _READING:
+        if not self._is_reading():
             return
-        clients.traffic.reads += 1
-        clients.traffic.bytes_read += len(data)
+        self._clients.traffic.reads += 1
+        self._clients.traffic.bytes_read += len(data)
         try:
             self._requests.add(data, runs_at_once=self._router is None)
+            if self._clients.memory.limit_bytes and not self.account.is_idle():
+                self._clients.memory.update_usage(self.account)
+            if self._state == _BLOCKED:
+                self._check_cancel()
+            self._run()
         except QueryBufferExceeded:
             self._overflow()
-        if clients.memory.limit_bytes:
-            clients.memory.update_usage(self)
-        if self._state is _BLOCKED:
-            self._check_cancel()
-        self.run()
+            self.run()
+        except Exception as error:
+            self._fail(error)
 
     def peer_closed(self) -> None:
-        if self._state in _READING:
+        if self._is_reading():
             wait, server = self.session.waiting, self._clients.server
             if wait is not None and wait.reason is WaitReason.PAUSE and not server.paused(writes=True):
-                self._apply(Event.WAIT)  # The pause has ended, and the request only awaits its retry.
-            self._apply(Event.END)
+                self._apply(_WAIT)  # The pause has ended, and the request only awaits its retry.
+            self._apply(_END)
             self._stall_check.input_ended()
             if self._router is not None:
                 self._router.end_input(by_client=True)
             self.run()
-            if self._state is not _CLOSING or self._replies.pending:
+            if self._state != _CLOSING or self._replies.pending:
                 self._clients.ended[self] = self._clients.now_ms()
 
     def closed(self, reason: str) -> None:
-        if self._state is State.NEW:
+        if self._state == _NEW:
             self._clients.log_throttled("warning", f"Error accepting a client connection: {reason}")
         if self._link is None:
             return
@@ -184,19 +192,19 @@ class ClientConnection(WaitingConnection):
             self._drop_pending()
         self._link = None
         self.peer_closed()
-        if self._state is _CLOSING and not self._replies.pending:
+        if self._state == _CLOSING and not self._replies.pending:
             self._free()
 
     def _free(self) -> None:
-        if self._state is not _CLOSING:
+        if self._state != _CLOSING:
             return
         self._drop_pending()
-        self._apply(Event.FREE)
+        self._apply(_FREE)
         self.account.close()
-        self._clients.forget(self, self._is_limited)
+        self._clients.forget(self, self.account, self._is_limited)
         if self.on_closed is not None:
             self.on_closed()
-        self._clients.host.after_requests()
+        self._clients.after_requests()
         # Reference cycles would keep the client's last request alive until the next garbage collection.
         self.on_closed = self.pending_stream_bytes = None
         self._clients.engine.when_idle(self.session.detach)
@@ -205,7 +213,7 @@ class ClientConnection(WaitingConnection):
 
     def close(self) -> None:
         """Runs no more requests, and closes the connection after the replies to those that have run."""
-        self._apply(Event.STOP)
+        self._apply(_STOP)
         if self._router is not None:
             self._router.end_input(by_client=False)
         if self._replies.pending or self._is_paused:
@@ -225,7 +233,7 @@ class ClientConnection(WaitingConnection):
         self.close_unanswered()
 
     def _drop_pending(self) -> None:
-        self._apply(Event.STOP)
+        self._apply(_STOP)
         self._replies.drop_pending()
         self._clients.write_acks.forget(self)
         if self._router is not None:
@@ -265,27 +273,30 @@ class ClientConnection(WaitingConnection):
         """Runs requests for one time slice, and sends the replies that are ready."""
         try:
             self._run()
-        except Exception as error:  # It would leave a request half served.
-            self._is_running = False
-            self.abort()
-            self._clients.host.world.report_error("a connection", error)
+        except Exception as error:
+            self._fail(error)
+
+    def _fail(self, error: Exception) -> None:
+        """An exception would leave a request half served."""
+        self._is_running = False
+        self.abort()
+        self._clients.host.world.report_error("a connection", error)
 
     def _run(self) -> None:
-        clients, router = self._clients, self._router
-        if self._link is None and self._state is State.CLOSED:
+        if self._state == _CLOSED:
             return
         self._is_running, self._is_yielding = True, False
-        if router is not None:
-            router.begin(self.account.unsent_bytes() > BACKED_UP_BYTES)
+        if self._router is not None:
+            self._router.begin(self.account.unsent_bytes() > BACKED_UP_BYTES)
             self._replies.advance(0, 0, 0, 0)  # Its replies wait for acks on their own nodes.
         if not self._requests.is_drained and self._may_serve():
             self._serve_requests()
-            if not clients.is_in_batch:
-                clients.host.after_requests()
-        is_last = self.session.close_after_reply or (self._state is _ENDED and self._requests.is_drained)
-        if is_last and self._state not in _WAITING:
-            self._apply(Event.STOP)
-        due_ms = 0 if router is None else router.flush(self._requests.is_empty())
+            if not self._clients.is_in_batch:
+                self._clients.after_requests()
+        is_last = self.session.close_after_reply or (self._state == _ENDED and self._requests.is_drained)
+        if is_last and not self._is_waiting():
+            self._apply(_STOP)
+        due_ms = 0 if self._router is None else self._router.flush(self._requests.is_empty())
         if due_ms < 0:
             self._drop_pending()
         elif due_ms:
@@ -296,62 +307,73 @@ class ClientConnection(WaitingConnection):
 
     def _may_serve(self) -> bool:
         return (
-            (self._state is _OPEN or self._state is _ENDED)
+            self._state in (_OPEN, _ENDED)
             and not self.session.close_after_reply
             and self._replies.held_bytes < HELD_BYTES_PAUSE
             and (self._router is None or self._router.accepts())
         )
 
     def _serve_requests(self) -> None:
-        clients, clock = self._clients, self._clients.server.clock
+        clock = self._clients.server.clock
         clock.refresh()
         self.last_read_ms, began_ns = clock.monotonic_ms(), clock.stopwatch_ns()
-        if not 0 < began_ns - clients.checked_ns < RECHECK_NS:
-            clients.checked_ns = began_ns
-            clients.host.before_requests()
+        if not 0 < began_ns - self._clients.checked_ns < RECHECK_NS:
+            self._clients.checked_ns = began_ns
+            self._clients.before_requests()
         try:
             self._serve_until(began_ns + SLICE_NS)
-        except QueryBufferExceeded:
-            self._overflow()
-        except ProtocolError as error:  # The rest of the input cannot be parsed.
-            self._replies.add(ErrorReply(b"ERR " + str(error).encode("latin-1")), 2, None)
-            clients.host.log("verbose", f"{error} from client: {self.session.address}")
-            self._apply(Event.STOP)
+        except ProtocolError as error:
+            self._reject_input(error)
         if self._began_offset < 0:
             # The arguments would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
             context.argv = _NO_ARGUMENTS
 
+    def _reject_input(self, error: ProtocolError) -> None:
+        """The rest of the input cannot be parsed."""
+        if isinstance(error, QueryBufferExceeded):
+            self._overflow()
+            return
+        self._replies.add(ErrorReply(b"ERR " + str(error).encode("latin-1")), 2, None)
+        self._clients.host.log("verbose", f"{error} from client: {self.session.address}")
+        self._apply(_STOP)
+
     def _serve_until(self, ends_ns: int) -> None:
-        session, requests, router, engine = self.session, self._requests, self._router, self._clients.engine
         while self._may_serve():
-            argv = requests.next()
+            argv = self._requests.next()
             if argv is None:
-                if not requests.is_drained:
+                if not self._requests.is_drained:
                     self._yield()
                 return
-            if router is not None and self._stall_check.found_timeout:
-                self._replies.add(ErrorReply(TIMED_OUT), 2, None)
-                self._apply(Event.STOP)
-                return
-            if router is not None and router.route(argv):
-                self._replies.pending.append(None)
-                continue
-            if router is not None and self._replies.pending:  # PUBLISH must not overtake SET.
-                requests.put_back(argv)
-                return
-            self._began_offset = session.write_offset
-            reply = engine.serve(session, argv)
+            if self._router is not None:
+                if self._stall_check.found_timeout:
+                    self._reject_timed_out()
+                    return
+                if self._router.route(argv):
+                    self._replies.pending.append(None)
+                    continue
+                if self._replies.pending:  # PUBLISH must not overtake SET.
+                    self._requests.put_back(argv)
+                    return
+            self._began_offset = self.session.write_offset
+            reply = self._clients.engine.serve(self.session, argv)
             if reply is not _LATER:
                 self._add_reply(reply, argv)
             elif self._began_offset >= 0:
-                self.wait_changed()
-                if isinstance(session.waiting, SetslotBatch):
-                    session.waiting.fill(requests.reader, engine.serve)
+                self._begin_wait()
                 return
-            if engine.executor.ended_ns > ends_ns and not requests.is_empty():
+            if self._clients.engine.executor.ended_ns > ends_ns and not self._requests.is_empty():
                 self._yield()
                 return
+
+    def _reject_timed_out(self) -> None:
+        self._replies.add(ErrorReply(TIMED_OUT), 2, None)
+        self._apply(_STOP)
+
+    def _begin_wait(self) -> None:
+        self.wait_changed()
+        if isinstance(self.session.waiting, SetslotBatch):
+            self.session.waiting.fill(self._requests.reader, self._clients.engine.serve)
 
     def _yield(self) -> None:
         """Leaves the remaining requests until other clients have been served."""
@@ -375,14 +397,14 @@ class ClientConnection(WaitingConnection):
 
     def wait_changed(self) -> None:
         wait = self.session.waiting
-        self._apply(Event.BLOCK if wait is not None and wait.reason in BLOCKS_IN_REDIS else Event.WAIT)
-        if self._state is State.BLOCKED:
+        self._apply(_BLOCK if wait is not None and wait.reason in BLOCKS_IN_REDIS else _WAIT)
+        if self._state == _BLOCKED:
             self._check_cancel()
         if self._origin.stream is not None and self._link is not None and self._is_in_client_pause():
             link = cast("RelayedLink", self._link)
             link.on_pause = self._cancel_paused
             link.signal_pause()
-        if not self._is_running and (self._is_paused or self._state is _CLOSING):
+        if not self._is_running and (self._is_paused or self._state == _CLOSING):
             self._clients.continue_soon(self)
 
     def _is_in_client_pause(self) -> bool:
@@ -404,13 +426,13 @@ class ClientConnection(WaitingConnection):
             with suppress(ProtocolError):  # The reader raises it again.
                 self._requests.put_back(argv := self._requests.next())
                 if argv == [CONTROL, CANCEL]:
-                    self._apply(Event.END)
+                    self._apply(_END)
 
     def finish(self, reply: Reply) -> None:
         clients = self._clients
         if self._state >= _CLOSING:
             return
-        self._apply(Event.REPLY)
+        self._apply(_REPLY)
         context: Context = self.session.context
         self._add_reply(reply, context.argv)
         replication = clients.server.replication
@@ -441,7 +463,11 @@ class ClientConnection(WaitingConnection):
             clients.server.slot_stats.add(session.slot, 0, 0, size)
         total = size if replies.pending else replies.ready.size_bytes() - self.account.delayed_bytes
         if total >= clients.reply_bytes_max or (self._is_limited and total > UNCOUNTED_BYTES):
-            self.check_output(total, size if counts_in_full(session.last_command, replies.last_type) else 0)
+            self._check_reply(total, size)
+
+    def _check_reply(self, total_bytes: int, size_bytes: int) -> None:
+        is_counted = counts_in_full(self.session.last_command, self._replies.last_type)
+        self.check_output(total_bytes, size_bytes if is_counted else 0)
 
     def deliver(self, value: Reply) -> None:
         """Sends a push message, or one of several replies to a request."""
@@ -456,7 +482,7 @@ class ClientConnection(WaitingConnection):
             self._replies.buffer().extend(data)
             self.send()
         else:
-            self._write(data)
+            self._write(data, len(data))
 
     def release(self, abort: bool = False) -> None:
         """Sends the replies whose replica acks have come or timed out. With `abort`, all time out."""
@@ -481,63 +507,73 @@ class ClientConnection(WaitingConnection):
 
     def send(self) -> None:
         """Writes the ready replies unless they must still wait, and closes the link after the last one."""
-        replies, account = self._replies, self.account
         if self._is_running:
-            account.delayed_bytes = 0  # run() sends them when it ends.
+            self.account.delayed_bytes = 0  # run() sends them when it ends.
             return
-        size = replies.ready.size_bytes()
-        if size >= self._clients.reply_bytes_max and not self.check_output(size - account.delayed_bytes):
+        size = self._replies.ready.size_bytes()
+        if size >= self._clients.reply_bytes_max and not self.check_output(size - self.account.delayed_bytes):
             return
         if is_large(size):
-            account.exempt()
+            self.account.exempt()
         if size and self._awaits_stream():
-            if not account.delayed_bytes:
+            if not self.account.delayed_bytes:
                 self._clients.wait_for_stream(self)
-            account.delayed_bytes = size
+            self.account.delayed_bytes = size
             return
-        account.delayed_bytes = 0
+        self.account.delayed_bytes = 0
         if size:
-            self._write_ready(replies.buffer())
-        replies.drop_ready()
-        if self._state is not _CLOSING or replies.pending:
-            return
+            self._write_ready(self._replies.buffer())
+        self._replies.drop_ready()
+        if self._state == _CLOSING and not self._replies.pending:
+            self._end()
+
+    def _end(self) -> None:
         if self._link is None:
             self._clients.host.world.call_soon(self._free)
         elif not self.lingers:
             self._link.close()
 
     def _write_ready(self, out: bytearray) -> None:
+        self._replies.ready.out = None
+        self._replies.batch_bytes = len(out)
+        if self._replies.ready.references.size_bytes:
+            self._write_pieces(out)
+        else:
+            self._write(trimmed(out), len(out))
+
+    def _write_pieces(self, out: bytearray) -> None:
         replies, references = self._replies, self._replies.ready.references
-        replies.ready.out, replies.batch_bytes = None, len(out)
-        if not references.size_bytes:
-            self._write(trimmed(out))
-        elif self._link is not None and self.check_output(len(out) + references.size_bytes):
+        if self._link is not None and self.check_output(len(out) + references.size_bytes):
             shared = self.account.shared_output()
             for index, piece in enumerate(references.take_pieces(out)):
-                self._write(piece)
+                self._write(piece, len(piece))
                 if index % 2:
                     shared.add(piece, self.account.written_bytes, is_message=replies.has_large_message)
 
-    def _write(self, data: bytes | bytearray) -> None:
-        traffic, size = self._clients.traffic, len(data)
+    def _write(self, data: bytes | bytearray, size: int) -> None:
         if self._link is None or not size:
             return
-        traffic.writes += 1
-        traffic.bytes_written += size
+        self._clients.traffic.writes += 1
+        self._clients.traffic.bytes_written += size
         if self.session.kind is _REPLICA:
-            traffic.bytes_written_to_replicas += size
+            self._clients.traffic.bytes_written_to_replicas += size
         self.account.written_bytes += size
         self._stall_check.is_unanswered = False
-        self._output.write(data)
-        if self.account.unsent_bytes():
+        if self._output.put(data, size) or self.account.delayed_bytes:
             self.check_output()
 
     # Limits
 
     def _apply_limits(self) -> None:
-        requests, link = self._requests, self._link
         if self._is_limited or not self.session.authenticated:
             self._update_login()
+        if self._requests.unparsed_bytes or self._router is not None or self._is_yielding or self._is_paused:
+            self._limit_input()
+        if self._clients.memory.limit_bytes:
+            self._clients.memory.update_usage(self.account)
+
+    def _limit_input(self) -> None:
+        requests, link = self._requests, self._link
         may_grow = requests.unparsed_bytes > 0 or self._router is not None
         if may_grow and not self.account.check_input(requests.reader.limits.query_buffer_bytes):
             self._overflow()
@@ -545,8 +581,6 @@ class ClientConnection(WaitingConnection):
         if must_pause != self._is_paused and link is not None:
             self._is_paused = must_pause
             (link.pause_reading if must_pause else link.resume_reading)()
-        if self._clients.memory.limit_bytes:
-            self._clients.memory.update_usage(self)
 
     def _has_read_enough(self) -> bool:
         """A blocked or paused client is read on, because its disconnect arrives only after all its input."""
@@ -565,7 +599,7 @@ class ClientConnection(WaitingConnection):
         origin, was_limited = self._origin, self._is_limited
         is_known = self._requests.reader.authenticated = self.session.authenticated or bool(origin.stream)
         # A waiting client's input may be a pipeline behind a valid AUTH, which a script has postponed.
-        if self._state >= _CLOSING or (self._state in _WAITING and not is_known):
+        if self._state >= _CLOSING or (self._is_waiting() and not is_known):
             return
         self._is_limited = origin.is_sentinel or not is_known
         if self._is_limited != was_limited and origin.is_relayed and self._link is not None:
@@ -594,7 +628,7 @@ class ClientConnection(WaitingConnection):
             size = max(counted_reply_bytes(size + unwritten_bytes), counted_bytes_min)
         server = clients.server
         if not self._output_limit.is_exceeded(server.options, session, size, server.clock.monotonic_ms()):
-            return not clients.memory.limit_bytes or clients.memory.update_usage(self)
+            return not clients.memory.limit_bytes or clients.memory.update_usage(self.account)
         clients.closed_for_output += 1
         client = describe(session.context, session).decode(errors="replace").rstrip()
         self._abort_for(

@@ -12,6 +12,7 @@ Source: https://redis.io/docs/latest/develop/reference/clients/ ("Client Evictio
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import attrgetter
 from typing import Protocol
 
 from starling.cluster.node.clients.account import MemoryAccount
@@ -21,7 +22,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.options import ServerOptions
 
-EVICTABLE_KINDS = frozenset((Kind.NORMAL, Kind.PUBSUB))
+_NORMAL, _PUBSUB = Kind.NORMAL, Kind.PUBSUB
 LIMIT_BYTES_MIN = 128 << 10
 """Lower values of maxmemory-clients are raised to this. With less, no client could connect, not even to raise
 the limit.
@@ -49,8 +50,8 @@ class ClientMemory:
     def __init__(self, host: MemoryHost, log_throttled: Throttle) -> None:
         self._host = host
         self._log_throttled = log_throttled
-        self._counted: dict[Connection, int] = {}
-        self._with_replies: set[Connection] = set()
+        self._tracked: dict[MemoryAccount, Connection] = {}
+        self._with_replies: set[MemoryAccount] = set()
         """The clients whose counted usage includes replies that have probably been sent since."""
         self.total_bytes = 0
         self.limit_bytes = 0
@@ -65,60 +66,63 @@ class ClientMemory:
         is_limited = limit > 0 or (limit < 0 and options.maxmemory > 0)
         wanted_bytes = limit if limit >= 0 else options.maxmemory * -limit // 100
         self.limit_bytes = max(wanted_bytes, LIMIT_BYTES_MIN) if is_limited else 0
-        self._counted.clear()
-        self._with_replies.clear()
-        self.total_bytes = 0
+        for account in list(self._tracked):
+            self.forget(account)
         if self.limit_bytes:
             for connection in connections:
                 self.track(connection)
 
     def track(self, connection: Connection) -> None:
         """Starts counting a new client's memory toward maxmemory-clients."""
-        self._counted[connection] = 0
-        self.update_usage(connection)
+        account = connection.account
+        self._tracked[account], account.counted_bytes = connection, 0
+        self.update_usage(account)
 
-    def update_usage(self, connection: Connection) -> bool:
+    def update_usage(self, account: MemoryAccount) -> bool:
         """Updates a client's usage, evicts clients if the total exceeds the limit, and returns whether this
         client is still connected. An evicted client is not counted again, even if more of its input arrives.
         """
-        if connection not in self._counted:
-            return False
-        self._count(connection)
-        if self.total_bytes > self.limit_bytes:
-            outdated, self._with_replies = self._with_replies, set()
-            for each in outdated:
-                self._count(each)
+        if account.counted_bytes >= 0:
+            self._count(account)
             if self.total_bytes > self.limit_bytes:
                 self._evict()
-        return connection in self._counted
+        return account.counted_bytes >= 0
 
-    def _count(self, connection: Connection) -> None:
+    def _count(self, account: MemoryAccount) -> None:
         size = 0
-        if connection.session.kind in EVICTABLE_KINDS:
-            if size := connection.account.waiting_reply_bytes():
-                self._with_replies.add(connection)
-            size += connection.session.memory_bytes()
-        self.total_bytes += size - self._counted[connection]
-        self._counted[connection] = size
+        if _is_counted(account.session):
+            if size := account.waiting_reply_bytes():
+                self._with_replies.add(account)
+            size += account.session.memory_bytes()
+        self.total_bytes += size - account.counted_bytes
+        account.counted_bytes = size
 
-    def forget(self, connection: Connection) -> None:
+    def forget(self, account: MemoryAccount) -> None:
         """Stops tracking a disconnected client."""
-        self.total_bytes -= self._counted.pop(connection, 0)
-        self._with_replies.discard(connection)
+        if self._tracked.pop(account, None) is not None:
+            self.total_bytes -= account.counted_bytes
+            account.counted_bytes = -1
+            self._with_replies.discard(account)
 
     def _evict(self) -> None:
-        evictable = [
-            connection
-            for connection in self._counted
-            if connection.session.kind in EVICTABLE_KINDS and not connection.session.no_evict
-        ]
-        for connection in sorted(evictable, key=self._counted.__getitem__, reverse=True):
+        outdated, self._with_replies = self._with_replies, set()
+        for account in outdated:
+            self._count(account)
+        if self.total_bytes <= self.limit_bytes:
+            return
+        for account in sorted(self._tracked, key=attrgetter("counted_bytes"), reverse=True):
+            session, connection = account.session, self._tracked.get(account)
             if self.total_bytes <= self.limit_bytes:
                 break
-            session = connection.session
+            if connection is None or session.no_evict or not _is_counted(session):
+                continue
             description = describe(session.context, session).decode(errors="replace").rstrip()
             log = self._host.log if session.authenticated else self._log_throttled
             log("notice", f"Evicting client: {description}")
             self._host.server.statistics.evicted_clients += 1
-            self.forget(connection)
+            self.forget(account)
             connection.abort()
+
+
+def _is_counted(session: Session) -> bool:
+    return session.kind is _NORMAL or session.kind is _PUBSUB

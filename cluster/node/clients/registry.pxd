@@ -2,7 +2,8 @@ cimport cython
 
 from starling.cluster.engine.engine cimport Engine
 from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
-from starling.cluster.node.clients.addresses cimport is_local
+from starling.cluster.node.clients.account cimport MemoryAccount
+from starling.cluster.node.clients.addresses cimport format_address, is_local
 from starling.cluster.node.clients.memory cimport ClientMemory
 from starling.cluster.node.clients.stalls cimport Stalls
 from starling.cluster.node.clients.traffic cimport Traffic
@@ -13,7 +14,7 @@ from starling.protocol.reused_lists cimport drop_all
 
 @cython.final
 cdef class Clients:
-    cdef public object host, now_ms
+    cdef public object host, now_ms, before_requests, after_requests
     cdef readonly Stalls stalls
     cdef readonly Server server
     cdef readonly Engine engine
@@ -24,16 +25,17 @@ cdef class Clients:
     cdef public Traffic traffic
     cdef public bint is_stream_due, is_in_batch, is_stopping
     cdef public long long reply_bytes_max, checked_ns
-    cdef object _after_requests
     cdef list _stream_waiters, _spare_waiters
+    cdef object _local_address, _local_name
     cdef dict _unblocked
     cdef dict __dict__
     cdef object __weakref__
 
-    cpdef wait_for_stream(self, object connection)
+    cdef wait_for_stream(self, object connection)
     @cython.locals(connection=WaitingConnection, connections=list, spare=list)
     cpdef stream_flushed(self)
     cdef bytes refusal(self, object origin, object link)
+    cdef object local_name(self, tuple address)
     cdef bint _admit(self, object origin) except -1
-    cdef forget(self, object connection, bint is_limited)
+    cdef forget(self, object connection, MemoryAccount account, bint is_limited)
     cdef continue_soon(self, object connection)

@@ -8,9 +8,11 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.clients.addresses import (
     PROTECTED_MODE_ERROR,
     RELAYED_PROTECTED_MODE_ERROR,
+    format_address,
     is_local,
 )
 from starling.cluster.node.clients.drain import Draining
@@ -86,7 +88,8 @@ class Clients:
         self.host = host
         # The compiled build reads these without a lookup by name.
         self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
-        self.now_ms, self._after_requests = host.world.now_ms, host.after_requests
+        self.now_ms = host.world.now_ms
+        self.before_requests, self.after_requests = host.before_requests, host.after_requests
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.stalls = Stalls(host.world)
@@ -96,6 +99,7 @@ class Clients:
         self.ended: dict[Evictable, int] = {}
         """The connections whose requests outlast the end of their input, with the time of that end."""
         self._unblocked: dict[OpenConnection, None] = {}
+        self._local_address, self._local_name = ("", -1), ""
         self.is_stopping = False
         self.memory = ClientMemory(host, self.log_throttled)
         self.unauthenticated = UnauthenticatedClients(host.options)
@@ -141,6 +145,12 @@ class Clients:
                 return PROTECTED_MODE_ERROR
         return None if self._admit(origin) else self.too_many_error(origin)
 
+    def local_name(self, address: tuple[str, int]) -> str:
+        """Formats the address that a client has connected to. Most clients share the result."""
+        if address != self._local_address:
+            self._local_address, self._local_name = address, format_address(address)
+        return self._local_name
+
     def _admit(self, origin: ClientOrigin) -> bool:
         """Returns whether maxclients allows a new client, which may replace an unauthenticated or ended one.
         The clients of sentinel-port are counted separately, as a Sentinel's are.
@@ -179,15 +189,15 @@ class Clients:
         self.unauthenticated.forget(connection)
         connection.evict()
 
-    def forget(self, connection: OpenConnection, is_limited: bool) -> None:
+    def forget(self, connection: OpenConnection, account: MemoryAccount, is_limited: bool) -> None:
         """Drops a closed connection and its session."""
-        self.connections.pop(connection.session.id, None)
+        self.connections.pop(account.session.id, None)
         self.ended.pop(connection, None)
         if is_limited:
             self.unauthenticated.forget(connection)
         if self.memory.limit_bytes:
-            self.memory.forget(connection)
-        self.engine.close(connection.session)
+            self.memory.forget(account)
+        self.engine.close(account.session)
 
     def too_many_error(self, origin: ClientOrigin = PLAIN_ORIGIN) -> bytes:
         """Returns the error for a client that exceeds maxclients or the descriptor limit."""
@@ -211,7 +221,7 @@ class Clients:
         if self._unblocked:
             self._continue()
         self.is_in_batch = False
-        self._after_requests()
+        self.after_requests()
 
     def continue_soon(self, connection: OpenConnection) -> None:
         """Runs a connection before the next batch of reads, as Redis does with unblocked clients."""
@@ -256,6 +266,8 @@ class Clients:
     def stream_flushed(self) -> None:
         """Sends the replies that were held back until the replicas had been sent the replication stream."""
         self.is_stream_due = False
+        if not self._stream_waiters:
+            return
         spare, self._spare_waiters = self._spare_waiters, None
         connections, self._stream_waiters = self._stream_waiters, [] if spare is None else spare
         for connection in connections:

@@ -6,7 +6,7 @@ from starling.protocol.resp.builder cimport ReplyBuilder
 from starling.protocol.resp.large_bulks cimport References
 from starling.protocol.resp.primitives cimport new_buffer
 from starling.protocol.resp.writer cimport encode
-from starling.protocol.reused_lists cimport drop_first
+from starling.protocol.reused_lists cimport drop_all, drop_first
 
 cdef Py_ssize_t _CHUNK_OVERHEAD_BYTES
 
@@ -24,6 +24,7 @@ cdef class Chunk:
 cdef class ReplyQueue:
     cdef RequestRouter _router
     cdef readonly Chunk ready
+    cdef Chunk _spare
     cdef readonly list pending
     cdef readonly Py_ssize_t held_bytes, held_reference_bytes, batch_bytes
     cdef int last_type

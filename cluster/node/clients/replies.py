@@ -11,7 +11,7 @@ from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.types import Push, Reply
 from starling.protocol.resp.writer import encode
-from starling.protocol.reused_lists import drop_first
+from starling.protocol.reused_lists import drop_all, drop_first
 
 _CHUNK_OVERHEAD_BYTES: Final = 448
 """The approximate memory of a pending chunk beyond its bytes. It is nearly all that a held +OK takes."""
@@ -20,8 +20,8 @@ _CHUNK_OVERHEAD_BYTES: Final = 448
 class Chunk:
     """Consecutive encoded replies. `references` has their large strings, which `out` leaves out."""
 
-    def __init__(self, requirement: AckRequirement | None) -> None:
-        self.requirement = requirement
+    def __init__(self) -> None:
+        self.requirement: AckRequirement | None = None
         self.out: bytearray | None = None
         self.references = References()
 
@@ -37,7 +37,9 @@ class ReplyQueue:
 
     def __init__(self, router: RequestRouter | None) -> None:
         self._router = router
-        self.ready = Chunk(None)
+        self.ready = Chunk()
+        self._spare: Chunk | None = None
+        """An empty chunk, since a client that has waited for acks is likely to wait again."""
         self.pending: list[Chunk | None] = []
         self.held_bytes = self.held_reference_bytes = 0
         """The memory of the pending chunks, and the part of it that may be stored values."""
@@ -83,7 +85,8 @@ class ReplyQueue:
     def _last_chunk(self, requirement: AckRequirement | None) -> Chunk:
         chunk = self.pending[-1] if requirement is None else None
         if chunk is None or chunk.requirement is not None:
-            chunk = Chunk(requirement)
+            chunk = Chunk() if self._spare is None else self._spare
+            chunk.requirement, self._spare = requirement, None
             self.pending.append(chunk)
             self.held_bytes += _CHUNK_OVERHEAD_BYTES
         return chunk
@@ -105,6 +108,8 @@ class ReplyQueue:
                     break
                 self.held_bytes -= _CHUNK_OVERHEAD_BYTES + chunk.size_bytes()
                 self.held_reference_bytes -= chunk.references.size_bytes
+                if not chunk.references.size_bytes:
+                    self._spare, chunk.out, chunk.requirement = chunk, None, None
             count += 1
         drop_first(self.pending, count)
 
@@ -118,7 +123,7 @@ class ReplyQueue:
             ready.out = chunk.out
 
     def drop_pending(self) -> None:
-        self.pending.clear()
+        drop_all(self.pending)
         self.held_bytes = self.held_reference_bytes = 0
 
     def drop_ready(self) -> None:

@@ -13,10 +13,13 @@ cdef class RequestQueue:
     cdef object _blocks
     cdef list _first
 
-    @cython.locals(is_next=cython.bint, count=Py_ssize_t, start=Py_ssize_t)
+    @cython.locals(is_next=cython.bint)
     cdef add(self, bytes data, bint runs_at_once)
-    @cython.locals(_=Py_ssize_t, block=bytes)
+    @cython.locals(count=Py_ssize_t, start=Py_ssize_t)
+    cdef _add_blocks(self, bytes data)
     cdef list next(self)
+    @cython.locals(_=Py_ssize_t, block=bytes)
+    cdef list _next_queued(self)
     cdef put_back(self, list argv)
     cdef bint is_empty(self) except -1
     @cython.locals(size=Py_ssize_t)

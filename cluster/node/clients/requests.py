@@ -31,7 +31,10 @@ class RequestQueue:
         is_next, self.is_drained = self.is_drained, False
         if is_next and (runs_at_once or len(data) <= _BLOCK_BYTES):
             self.reader.feed(data)
-            return
+        else:
+            self._add_blocks(data)
+
+    def _add_blocks(self, data: bytes) -> None:
         blocks = self._blocks = self._blocks or deque()
         count, start = len(blocks), 0
         if count:
@@ -43,6 +46,13 @@ class RequestQueue:
 
     def next(self) -> list[bytes] | None:
         """Returns None if the queue is drained, or after a part of a large request. Raises ProtocolError."""
+        if self._first is not None or self._blocks is not None:
+            return self._next_queued()
+        argv = self.reader.next()
+        self.is_drained = argv is None
+        return argv
+
+    def _next_queued(self) -> list[bytes] | None:
         if self._first is not None:
             first, self._first = self._first, None
             return first

@@ -50,7 +50,9 @@ class Stalls:
 
     def is_recent(self) -> bool:
         """Returns whether input that was sent during a stall may still arrive."""
-        now_ms = self._now_ms()
+        return self._is_recent_at(self._now_ms())
+
+    def _is_recent_at(self, now_ms: int) -> bool:
         length_ms = now_ms - self._awake_ms
         if length_ms > _STALL_MS:
             is_catching_up = self._awake_ms < self.ended_ms + _CATCH_UP_MS
@@ -66,12 +68,16 @@ class Stalls:
 
     def timeout_clock_ms(self) -> int:
         """Returns the time for deadlines. It omits a stall until the acks that waited have been read."""
-        is_recent, now_ms = self.is_recent(), self._now_ms()
-        return now_ms - self._length_ms if is_recent and now_ms < self.ended_ms + _CATCH_UP_MS else now_ms
+        now_ms = self._now_ms()
+        return now_ms - self._length_ms if self._is_catching_up(now_ms) else now_ms
+
+    def _is_catching_up(self, now_ms: int) -> bool:
+        return self._is_recent_at(now_ms) and now_ms < self.ended_ms + _CATCH_UP_MS
 
     def has_delayed(self, link: Link) -> bool:
         """Returns whether a new connection may have waited in the accept queue during the stall."""
-        if not self.is_recent() or (now_ms := self._now_ms()) >= self.ended_ms + _CATCH_UP_MS:
+        now_ms = self._now_ms()
+        if not self._is_catching_up(now_ms):
             return False
         idle = link.idle_times()
         return idle is None or now_ms - max(idle.input_ms, idle.output_ms) <= self.ended_ms + _KERNEL_TICK_MS
@@ -100,17 +106,17 @@ class StallCheck:
     """Judges one client, once: when the end of its input first shows."""
 
     def __init__(self, stalls: Stalls, link: Link) -> None:
-        self._stalls, self._link = stalls, link
-        self.is_unanswered = self._stalls.has_delayed(link)
+        self.stalls, self._link = stalls, link
+        self.is_unanswered = self.stalls.has_delayed(link)
         """Whether the client has been sent nothing since the stall that ended at `_stall_ms`."""
-        self._stall_ms = self._stalls.ended_ms
+        self._stall_ms = self.stalls.ended_ms
         self._has_ended = False
         self.found_timeout = False
         """The last result of has_timed_out()."""
 
     def has_timed_out(self) -> bool:
         """Asks the kernel, because the end of the input waits behind the requests."""
-        stalls = self._stalls
+        stalls = self.stalls
         if not self._has_ended and stalls.is_recent():
             if self._stall_ms != stalls.ended_ms:
                 self._stall_ms, self.is_unanswered = stalls.ended_ms, stalls.has_old_input(self._link)

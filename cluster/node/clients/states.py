@@ -7,7 +7,7 @@ from typing import Final
 
 
 class State(IntEnum):
-    NEW = auto()
+    NEW = 0
     OPEN = auto()
     """Requests run as they arrive."""
     WAITING = auto()
@@ -23,7 +23,7 @@ class State(IntEnum):
 
 
 class Event(IntEnum):
-    ADMIT = auto()
+    ADMIT = 0
     WAIT = auto()
     BLOCK = auto()
     REPLY = auto()
@@ -63,3 +63,8 @@ TRANSITIONS: Final[dict[State, dict[Event, State]]] = {
     State.CLOSED: {},
 }
 """Any other event leaves the state as it is."""
+
+NEXT_STATES: Final = tuple(
+    tuple(int(TRANSITIONS[state].get(event, state)) for event in Event) for state in State
+)
+"""The same table, indexed by state and event."""

@@ -6,12 +6,12 @@ many primaries are tried.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final, Protocol
 
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.drain import LINGER_MS, drain
 from starling.cluster.node.clients.stalls import GAVE_UP_MS, TIMED_OUT, StallCheck, Stalls
+from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.standalone.tunnel import ABORTED, Stream, Tunnel
 from starling.cluster.node.world import Link, World
 
@@ -50,12 +50,11 @@ class StandaloneClient:
         self.has_ended = self.is_closed = False
         self._held = b""
         self._local: ClientConnection | None = None
-        self._serve: Callable[[bytes], None] | None = None
         self._stream: Stream | None = None
         self._offered: Stream | None = None
 
     def serve_here(self, connection: ClientConnection) -> None:
-        self._local, self._serve = connection, connection.received
+        self._local = connection
         connection.admit(self.link, self._stall_check)
         self._release()
 
@@ -102,7 +101,7 @@ class StandaloneClient:
         self._held = b""
         if self._offered is not None:
             self._offered.abort()
-        self._offered = self._stream = self._serve = None
+        self._offered = self._stream = None
         self.owner.left(self)
 
     # The client's socket
@@ -118,9 +117,11 @@ class StandaloneClient:
             stream.write(data)
             if stream.unsent_bytes():
                 self.link.pause_reading()
-        elif self._serve is not None:
-            self._serve(data)
-        elif not self.is_closed:
+        elif self.is_closed:
+            return
+        elif self._local is not None:
+            self._local.received(data)
+        else:
             self._held += data
             self._input_ms = self._input_ms or self.owner.world.now_ms()
             if len(self._held) >= _HELD_BYTES_MAX:
@@ -176,7 +177,7 @@ class _Replies:
 
     def __init__(self, client: StandaloneClient, link: Link, stall_check: StallCheck) -> None:
         self._client, self._stall_check = client, stall_check
-        self._write, self._unsent_bytes = link.write, link.unsent_bytes
+        self._output = output_of(link)
         self._stream: Link | None = None
         self._unchecked_bytes = 0
         self._recheck_ms = 0
@@ -186,7 +187,7 @@ class _Replies:
         self._client.stream_accepted()
 
     def received(self, data: bytes) -> None:
-        self._write(data)
+        self._output.write(data)
         self._stall_check.is_unanswered = False
         self._unchecked_bytes += len(data)
         if self._unchecked_bytes >= _UNSENT_BYTES_MAX:
@@ -201,7 +202,7 @@ class _Replies:
         """Pauses the stream until the client has caught up. A link has no callback for that, so it polls."""
         if self._stream is None:
             return
-        if self._unsent_bytes() <= _UNSENT_BYTES_MAX:
+        if self._output.unsent_bytes() <= _UNSENT_BYTES_MAX:
             self._stream.resume_reading()
             return
         self._stream.pause_reading()

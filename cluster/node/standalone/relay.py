@@ -23,6 +23,7 @@ from starling.cluster.spec.client_origin import ClientOrigin
 _PUT_OFF: Final = "it is in a failover or has no in-sync replica yet"
 _DISTRUSTED: Final = "it no longer trusts this node"
 _STANDALONE: Final = ClientOrigin(is_standalone=True)
+_STANDALONE_TLS: Final = _STANDALONE._replace(by_tls=True)
 
 
 def _needs_primary(origin: ClientOrigin) -> bool:
@@ -132,7 +133,7 @@ class RelayPort(StandalonePort):
         return ClientConnection(self._clients, _STANDALONE._replace(by_tls=by_tls, is_relayed=True))
 
     def _serve_here(self, client: StandaloneClient) -> None:
-        client.serve_here(ClientConnection(self._clients, _STANDALONE._replace(by_tls=client.by_tls)))
+        client.serve_here(ClientConnection(self._clients, _STANDALONE_TLS if client.by_tls else _STANDALONE))
 
     def accepted(self, client: StandaloneClient) -> None:
         self._failure = ""

@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
 from starling.cluster.node.standalone.frames cimport decode_header, encode_frame
+from starling.protocol.reused_lists cimport drop_all
 
 cdef int DATA, CREDIT
 cdef Py_ssize_t FRAME_BYTES_MAX, _CREDIT_STEP_BYTES, _HEADER_BYTES
@@ -19,6 +20,7 @@ cdef class Tunnel:
     cdef public int silent_ticks
     cdef LinkOutput _link_output
     cdef object _accept, _last_id
+    cdef bint _is_relay
     cdef bytes _partial
     cdef Py_ssize_t _unchecked_bytes
     cdef dict _stalled
@@ -27,8 +29,12 @@ cdef class Tunnel:
     @cython.locals(size=Py_ssize_t)
     cdef send(self, Stream stream, object data)
     cdef _write(self, bytes frame)
-    @cython.locals(senders=list, frames=list, dropped=set, stream=Stream)
+    @cython.locals(frames=list)
     cpdef _flush(self)
+    @cython.locals(check=StallCheck, stream=Stream)
+    cdef bint _may_have_timeouts(self) except -1
+    @cython.locals(frames=list, dropped=set, stream=Stream)
+    cdef _drop_timed_out(self)
     @cython.locals(
         at=Py_ssize_t, size=Py_ssize_t, start=Py_ssize_t, end=Py_ssize_t, length=Py_ssize_t, kind=cython.int,
         stream=Stream, stream_id=cython.uint,

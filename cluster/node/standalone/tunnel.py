@@ -19,6 +19,7 @@ from starling.cluster.node.runtime.link_output import LinkOutput, output_of
 from starling.cluster.node.standalone.frames import decode_header, encode_frame
 from starling.cluster.node.world import Endpoint, Link, World
 from starling.cluster.server.host import SocketState
+from starling.protocol.reused_lists import drop_all
 
 OPEN: Final = 1
 """From the relay: a client has connected. The payload has its address, the one that it connected to, and
@@ -93,7 +94,8 @@ class Tunnel:
         """The other end, if that is on this node too. It knows earlier that a client has gone."""
         self._link_output = output_of(link)
         self._accept = accept
-        self._frames: list[bytes] | None = [] if accept is None and not is_loopback else None
+        self._is_relay = accept is None and not is_loopback
+        self._frames: list[bytes] = []
         """A relay's output waits here until the batch ends, because the node can stall in mid-batch."""
         self._senders: list[Stream] = []
         """The streams that have data among those frames."""
@@ -140,7 +142,7 @@ class Tunnel:
     def send(self, stream: Stream, data: bytes | bytearray | memoryview) -> None:
         size = len(data)
         self._write(encode_frame(stream.id, DATA, size, data))
-        if self._frames is not None:
+        if self._is_relay:
             self._senders.append(stream)
         self._unchecked_bytes += size
         if self._unchecked_bytes >= FRAME_BYTES_MAX:
@@ -150,7 +152,7 @@ class Tunnel:
                 self.world.call_at(self.world.now_ms() + _RECHECK_MS, self._recheck)
 
     def _write(self, frame: bytes) -> None:
-        if self._frames is None:
+        if not self._is_relay:
             self._link_output.write(frame)
             return
         if not self._frames:
@@ -159,18 +161,34 @@ class Tunnel:
 
     def _flush(self) -> None:
         """Sends a relay's frames, without the requests of clients that have timed out during a stall."""
-        senders, self._senders, dropped = self._senders, [], set()
-        for stream in senders:
+        if self._may_have_timeouts():
+            self._drop_timed_out()
+        drop_all(self._senders)
+        frames, self._frames = self._frames, []
+        for frame in frames:
+            self._link_output.write(frame)
+
+    def _may_have_timeouts(self) -> bool:
+        """Reads the clock once for all senders."""
+        check = None
+        for stream in self._senders:
+            if stream.stall_check is not None:
+                check = stream.stall_check
+                if check.found_timeout:
+                    return True
+        return check is not None and check.stalls.is_recent()
+
+    def _drop_timed_out(self) -> None:
+        dropped = set()
+        for stream in self._senders:
             if stream.stall_check is not None and stream.stall_check.has_timed_out():
                 stream.drop_output()
                 dropped.add((stream.id, DATA))
-        frames, self._frames = self._frames or [], []
+        frames, self._frames = self._frames, []
         for frame in frames:
-            if dropped:
-                stream_id, kind, _ = decode_header(frame, 0)
-                if (stream_id, kind) in dropped:
-                    continue
-            self._link_output.write(frame)
+            stream_id, kind, _ = decode_header(frame, 0)
+            if (stream_id, kind) not in dropped:
+                self._frames.append(frame)
 
     def stall(self, stream: Stream) -> None:
         self._stalled[stream] = None

@@ -85,7 +85,7 @@ def test_a_failing_background_job_is_reported_and_the_others_finish():
 
 def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging(single, raw):
     raw.send(b"BLPOP nothing 0.2\r\nPING\r\n")
-    single.node.before_requests = broken
+    single.node.clients.before_requests = broken
     single.simulation.run_for(500)
     assert raw.is_closed
 
