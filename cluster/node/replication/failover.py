@@ -20,7 +20,6 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.primary import Replica
 from starling.cluster.replication.primary_side import FAILING_OVER, NO_FAILOVER, WAITING_FOR_SYNC
-from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
 
 PAUSE_MS = 1 << 40
@@ -32,7 +31,6 @@ class FailoverHost(Protocol):
 
     world: World
     log: Log
-    replication: Replication
     server: Server
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
@@ -80,7 +78,7 @@ class CoordinatedFailover:
 
     def _is_ready(self, replica: Replica) -> bool:
         is_wanted = self._target is None or replica.name == self._target
-        return is_wanted and replica.is_online and replica.ack_offset == self._host.replication.offset
+        return is_wanted and replica.is_online and replica.ack_offset == self._host.server.replication.offset
 
     def _hand_over(self, target: tuple[str, int]) -> None:
         self._host.server.primary_side.failover_state = FAILING_OVER

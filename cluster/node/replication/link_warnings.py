@@ -81,10 +81,7 @@ class LinkWarnings:
                 f"receives nothing from its client port, {format_address(replication.primary)}. Check "
                 "whether a firewall blocks that port"
             )
-            yield (
-                primary,
-                text + ("." if side.link_up else ", and the primary's bind and TLS settings."),
-            )
+            yield primary, text + ("." if side.link_up else ", and the primary's bind and TLS settings.")
 
     def _address(self, peer: Peer) -> str:
         return format_address((peer.host, peer.port_for(by_tls=self._server.options.tls_replication)))

@@ -15,18 +15,15 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Protocol
 
-from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.persistence.child_progress import RDB
-from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.channel import ReplicaChannel
+from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sharing import Lag, gathering_ms, is_server
 from starling.cluster.node.replication.version_probe import VersionProbe, can_probe
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
-from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.world import Child, Timer, World
+from starling.cluster.node.world import Child, Timer
 from starling.cluster.replication.primary import (
     DATA,
     NO_PROBE,
@@ -38,9 +35,6 @@ from starling.cluster.replication.primary import (
     WAIT_BGSAVE,
     Replica,
 )
-from starling.cluster.replication.replication import Replication
-from starling.cluster.server.server import Server
-from starling.cluster.spec.options import ServerOptions
 from starling.protocol.psync import FullResync
 from starling.protocol.rdb import versions
 
@@ -49,18 +43,6 @@ UNSENT_BYTES_PAUSE = 8 << 20
 POLL_MS = 10
 PART_BYTES = 256 * 1024
 SLOW_REPLICAS_MAX = 64
-
-
-class SenderHost(Protocol):
-    """The components of the server node (ServerNode) that a primary needs to send a full sync."""
-
-    world: World
-    log: Log
-    options: ServerOptions
-    replication: Replication
-    persistence: Persistence
-    engine: Engine
-    server: Server
 
 
 class SyncJob:
@@ -90,7 +72,7 @@ class SyncSender:
 
     def __init__(
         self,
-        host: SenderHost,
+        host: ReplicaHost,
         channels: dict[int, ReplicaChannel],
         flush: Callable[[], None],
         done: Callable[[ReplicaChannel], None],
