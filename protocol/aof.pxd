@@ -10,8 +10,7 @@ cdef Py_ssize_t _AHEAD_BYTES_MAX
 @cython.final
 cdef class Annotation:
     cdef readonly object unix_s
-    cdef readonly bytes position
-    cdef readonly bint is_trailer
+    cdef readonly bytes position, line
 
 
 @cython.final

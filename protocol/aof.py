@@ -37,11 +37,11 @@ class Annotation:
 
     `unix_s` is the time in a `#TS:` line, and otherwise None. `position` is the text of a `#REPL:` line,
     which gives the replication id and offset that the file has reached, and otherwise empty.
-    `is_trailer` marks a `#SUM:` line (aof_trailers.py).
+    `line` is any other annotation with its CRLF, such as a trailer (aof_trailers.py).
     """
 
-    def __init__(self, unix_s: int | None, position: bytes = b"", *, is_trailer: bool = False) -> None:
-        self.is_trailer = is_trailer
+    def __init__(self, unix_s: int | None, position: bytes = b"", line: bytes = b"") -> None:
+        self.line = line
         self.unix_s = unix_s
         self.position = position
 
@@ -133,10 +133,10 @@ class AofReader:
         self._at += len(line) + 2
         if line.startswith(_POSITION):
             return Annotation(None, line[len(_POSITION) :])
-        if line.startswith(b"#SUM:"):
-            return Annotation(None, is_trailer=True)
+        if not line.startswith(_TIMESTAMP):
+            return Annotation(None, b"", line + _END)
         digits = line.removeprefix(_TIMESTAMP)
-        return Annotation(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
+        return Annotation(int(digits) if digits.isdigit() else None)
 
     def _command(self) -> list[bytes] | None:
         buffer, start = self._buffer, self._at

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.protocol.aof_primitives cimport add_number, clear, has_at
+from starling.protocol.aof_primitives cimport add_instruction, clear, has_at
 
 cdef bytes _PING, _GETACK
 
@@ -8,14 +8,15 @@ cdef bytes _PING, _GETACK
 @cython.final
 cdef class DeltaEncoder:
     cdef readonly bytearray text
-    cdef readonly long long stream_bytes
+    cdef readonly long long stream_bytes, copied_bytes, data_bytes
+    cdef readonly bint has_literal
     cdef long long _position, _count, _misses, _missed_bytes
-    cdef bytes _kind
+    cdef int _kind
 
-    cpdef begin(self, long long position)
+    cpdef int begin(self, long long position) except -1
     @cython.locals(piece=bytes, previous=bytes, at=cython.longlong)
-    cpdef add(self, list pieces, bytearray aof, long long aof_position)
-    cdef _copy(self, long long size_bytes)
-    cdef _put(self, bytes kind, long long count)
-    cdef _end_run(self)
+    cpdef int add(self, list pieces, bytearray aof, long long aof_position) except -1
+    cdef inline int _copy(self, long long size_bytes) except -1
+    cdef inline int _put(self, int kind, long long count) except -1
+    cdef inline int _end_run(self) except -1
     cpdef bytearray finish(self)

@@ -16,8 +16,9 @@ from __future__ import annotations
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
+from functools import lru_cache
 
-from starling.protocol.aof_primitives import add_number, clear, has_at
+from starling.protocol.aof_primitives import add_instruction, clear, has_at
 
 _PING = b"*1\r\n$4\r\nPING\r\n"
 _GETACK = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
@@ -28,6 +29,7 @@ _MESSAGE = re.compile(
     rb"\*3\r\n\$[78]\r\nS?PUBLISH\r\n|(?:%b)\$\d+\r\n-" % b"|".join(map(re.escape, _FILLERS)), re.IGNORECASE
 )
 _INSTRUCTION = re.compile(rb"([cspgf])(\d{1,12})|\(([^)]*)\)")
+_STREAM_BYTES = {b"c": 1, b"s": 0, b"p": len(_PING), b"g": len(_GETACK), b"f": 1}
 _SEARCH_BYTES = 256
 _PART_BYTES = 1 << 18
 
@@ -36,6 +38,7 @@ class DeltaEncoder:
     """Builds the delta of one batch at a time. Positions count all bytes that were ever fed to the AOF.
 
     `stream_bytes` is the size of the described stream. It falls short if the AOF lacks a large command.
+    `copied_bytes` of it are in the AOF, and `data_bytes` end with the last of those.
     """
 
     def __init__(self) -> None:
@@ -46,7 +49,8 @@ class DeltaEncoder:
         """Starts a batch."""
         clear(self.text)
         self._position = position
-        self._kind = b""
+        self.has_literal = False
+        self.copied_bytes = self.data_bytes = self._kind = 0
         self.stream_bytes = self._count = self._misses = self._missed_bytes = 0
 
     def add(self, pieces: list[bytes], aof: bytearray, aof_position: int) -> None:
@@ -57,11 +61,11 @@ class DeltaEncoder:
             if has_at(aof, piece, at):
                 self._copy(len(piece))
             elif piece == _GETACK:
-                self._put(b"g", 1)
+                self._put(ord("g"), 1)
             elif piece == _PING:
-                self._put(b"p", 1)
+                self._put(ord("p"), 1)
             elif _is_message(piece, previous):
-                self._put(b"f", len(piece))
+                self._put(ord("f"), len(piece))
                 self._end_run()
             else:
                 self._search(piece, aof, at)
@@ -73,7 +77,7 @@ class DeltaEncoder:
         reach = _SEARCH_BYTES + (0 if self._misses & (self._misses - 1) else 2 * self._missed_bytes)
         found = aof.find(piece, max(at, 0), max(at, 0) + reach + len(piece))
         if found >= 0:
-            self._put(b"s", found - at)
+            self._put(ord("s"), found - at)
             self._position += found - at
             self._copy(len(piece))
             return
@@ -84,13 +88,16 @@ class DeltaEncoder:
         else:
             self._end_run()
             self.text += b"(%b)" % b64encode(piece)
+            self.has_literal = True
 
     def _copy(self, size_bytes: int) -> None:
-        self._put(b"c", size_bytes)
+        self._put(ord("c"), size_bytes)
         self._position += size_bytes
+        self.copied_bytes += size_bytes
+        self.data_bytes = self.stream_bytes + size_bytes
         self._misses = self._missed_bytes = 0
 
-    def _put(self, kind: bytes, count: int) -> None:
+    def _put(self, kind: int, count: int) -> None:
         if kind != self._kind:
             self._end_run()
             self._kind = kind
@@ -98,7 +105,7 @@ class DeltaEncoder:
 
     def _end_run(self) -> None:
         if self._count:
-            add_number(self.text, self._kind, self._count, b"")
+            add_instruction(self.text, self._kind, self._count)
             self._count = 0
 
     def finish(self) -> bytearray:
@@ -111,6 +118,19 @@ def _is_message(piece: bytes, previous: bytes) -> bool:
     if len(piece) < _FILLER_BYTES_MIN or _MESSAGE.match(piece) is None:
         return False
     return not previous.endswith(b"$%d\r\n" % len(piece))
+
+
+@lru_cache(256)
+def measure(delta: bytes) -> tuple[int, int, int]:
+    """Returns the AOF bytes, `stream_bytes` and `data_bytes` of a delta without literals."""
+    aof_bytes = stream_bytes = data_bytes = 0
+    for kind, count, _ in _INSTRUCTION.findall(delta):
+        if kind in b"cs":
+            aof_bytes += int(count)
+        stream_bytes += int(count) * _STREAM_BYTES[kind]
+        if kind == b"c":
+            data_bytes = stream_bytes
+    return aof_bytes, stream_bytes, data_bytes
 
 
 def decode(delta: bytes, position: int) -> Iterator[bytes | tuple[int, int]]:

@@ -17,6 +17,10 @@ def add_number(out: bytearray, before: bytes, number: int, after: bytes) -> None
     out += b"%b%d%b" % (before, number, after)
 
 
+def add_instruction(delta: bytearray, kind: int, count: int) -> None:
+    delta += b"%c%d" % (kind, count)
+
+
 def crc_from(data: bytearray, start: int, crc: int) -> int:
     """Continues a CRC-32 with the bytes from `start` on."""
     return crc32(memoryview(data)[start:], crc)
@@ -28,4 +32,14 @@ def add_trailer(out: bytearray, fields: bytearray, delta: bytearray, crc: int) -
     line += b"%08x\r\n" % crc32(line, crc)
     crc = crc32(line, crc)
     out += line
+    return crc
+
+
+def add_short_trailer(out: bytearray, start: int, delta: bytearray, crc: int) -> int:
+    """Like add_trailer(), but takes the CRC before `start`."""
+    line = b"#" + delta
+    crc = crc32(line, crc_from(out, start, crc))
+    end = bytes([ord("?") + (crc >> shift & 63) for shift in range(30, -1, -6)]) + b"\r\n"
+    crc = crc32(end, crc)
+    out += line + end
     return crc

@@ -1,4 +1,4 @@
-"""The `#SUM:` annotation, a trailer that ends each batch of writes in the AOF of a node that replicates.
+"""The trailers that end each batch of writes in the AOF of a node that replicates. A full one is:
 
     #SUM:<batch bytes> <offset> <idle bytes> <database> <delta>[ <checkpoint>] <checksum>
 
@@ -11,6 +11,16 @@
   its incremental file.
 
 Some trailers are *checkpoints*, which name the replication ids and point to the previous checkpoint.
+
+Under load, a *run* of short trailers lies between two full ones:
+
+    #<delta><checksum>
+
+Here the delta accounts for every byte of the batch, so it gives the batch's size and the growth of the
+offset. The checksum has six digits of base 64, from `?` to `~`. The first short trailer follows run_header().
+
+Releases 1.1 and 1.2 skip short trailers. For them, the full trailer after a run counts the run in its batch,
+and its delta begins with `f0s<run bytes>`. They fail at `f0`, instead of serving a stream without the run.
 """
 
 from __future__ import annotations
@@ -20,6 +30,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from starling.protocol.aof_delta import measure
 from starling.protocol.position import Position, parse_position
 
 UNTRACKED: Final = b"#UNTRACKED\r\n"
@@ -31,9 +42,10 @@ SEED_FIELD: Final = b"aof-checksum-seed"
 SEED_LINE: Final = re.compile(rb"#SEED:([0-9a-f]{8})\r\n\Z")
 """Ends a base file of commands. XOR with the CRC of those gives the initial value."""
 TRAILER: Final = re.compile(
-    rb"#SUM:(N) (N) (N) (N) ([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+) ([^ #]+))?"
-    rb" (?P<crc>[0-9a-f]{8})\r\n".replace(b"N", rb"\d{1,18}")
+    rb"#(?:SUM:(N) (N) (N) (N) (?:f0s(N))?([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+) ([^ #]+))?"
+    rb" (?P<hex>[0-9a-f]{8})|(?P<short>(?:[cspgf]N)+)(?P<crc>[?-B][?-~]{5}))\r\n".replace(b"N", rb"\d{1,18}")
 )
+RUN: Final = re.compile(rb"#RUN:(\d{1,18}) (\d{1,18}) ([01])\r\n")
 _DELTA: Final = b"#DELTA:"
 _DELTA_LINE_BYTES: Final = 1000
 
@@ -68,7 +80,9 @@ class Checkpoint(NamedTuple):
 
 
 class Trailer(NamedTuple):
-    """A parsed trailer, whose line is from `start` to `end` in its file."""
+    """A parsed trailer, whose line is from `start` to `end` in its file. `crc` is that of an intact file up
+    to `end`. The offsets of a short one count from the start of its batch, and its database is -1.
+    """
 
     batch_start: int
     start: int
@@ -78,7 +92,7 @@ class Trailer(NamedTuple):
     database: int
     delta: bytes
     checkpoint: Checkpoint | None
-    checksum: bytes
+    crc: int
 
     @property
     def follows_gap(self) -> bool:
@@ -90,19 +104,37 @@ def parse_trailer(tail: bytes, end: int) -> Trailer | None:
     match = TRAILER.fullmatch(tail, max(0, tail.rfind(b"#")))
     if match is None:
         return None
+    start, checkpoint, crc = end - len(match[0]), None, crc_after(match)
+    if delta := match["short"]:
+        size, offset, data_offset = measure(delta)
+        return Trailer(start - size, start, end, offset, data_offset, -1, delta, None, crc)
     size, offset, idle, database = map(int, match.group(1, 2, 3, 4))
-    start, checkpoint = end - len(match[0]), None
-    if match[6]:
-        link = FileLink(*map(int, match.group(7, 8, 9)))
-        checkpoint = Checkpoint(int(match[6]), link, match[10] == b"1", parse_position(match[11]), match[12])
-    return Trailer(
-        start - size, start, end, offset, offset - idle, database, match[5], checkpoint, match["crc"]
-    )
+    size -= min(size, int(match[5] or 0))
+    if match[7]:
+        link = FileLink(*map(int, match.group(8, 9, 10)))
+        checkpoint = Checkpoint(int(match[7]), link, match[11] == b"1", parse_position(match[12]), match[13])
+    return Trailer(start - size, start, end, offset, offset - idle, database, match[6], checkpoint, crc)
 
 
-def crc_after(checksum: bytes) -> int:
-    """Returns the CRC of an intact file up to the end of the trailer with these hex digits."""
-    return crc32(checksum + b"\r\n", int(checksum, 16))
+def crc_after(trailer: re.Match[bytes]) -> int:
+    """Returns the CRC of an intact file up to the end of a match of TRAILER."""
+    if digits := trailer["hex"]:
+        return crc32(digits + b"\r\n", int(digits, 16))
+    checksum = 0
+    for digit in trailer["crc"]:
+        checksum = checksum * 64 + digit - ord("?")
+    return crc32(trailer["crc"] + b"\r\n", checksum)
+
+
+def run_header(offset: int, database: int, *, is_primary: bool, claimed_offset: int) -> bytes:
+    """Returns the lines that begin a run at `offset`. Only a primary's position includes its idle bytes.
+
+    The lines around `#RUN:` are for releases up to 1.2. They take `claimed_offset`, if any, as their
+    position, which later releases ignore for its leading zero. UNTRACKED keeps them from dropping the whole
+    run as one torn batch.
+    """
+    claim = b"#REPL:0%d\r\n" % claimed_offset if claimed_offset else b""
+    return b"%b#RUN:%d %d %d\r\n%b" % (claim, offset, database, is_primary, UNTRACKED)
 
 
 def delta_lines(delta: bytearray) -> bytes:

@@ -11,7 +11,7 @@ from zlib import crc32
 from starling.cluster.node.os.system import sync_file
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import CorruptManifest, Manifest, parse_manifest
-from starling.protocol.aof_trailers import crc_after, parse_trailer
+from starling.protocol.aof_trailers import parse_trailer
 from starling.protocol.rdb.errors import UnsupportedFile
 from starling.protocol.rdb.versions import MAGICS
 from starling.tools.check_rdb import Report, check_rdb
@@ -39,6 +39,7 @@ class AofFindings:
     error: str = ""
     cut_at: int | None = None
     has_earlier: bool = False
+    ends_with_annotation: bool = False
 
 
 @dataclass
@@ -107,7 +108,7 @@ class Checker:
             f"diff={diff}"
         )
         if not diff:
-            if end := _last_changed_batch(path):
+            if found.ends_with_annotation and (end := _last_changed_batch(path)):
                 self.report(f"Warning: wrong checksum at offset {end}. {path.name} was edited or is damaged.")
             self.report(f"{what} {path.name} is valid")
             return
@@ -191,6 +192,7 @@ class Checker:
             record = reader.next()
             if record is None:
                 return False
+            found.ends_with_annotation = isinstance(record, Annotation)  # A value can look like a trailer.
             if not isinstance(record, Annotation):
                 found.has_earlier, name = True, record[0].upper()
                 self._in_multi = name == b"MULTI" or (self._in_multi and name != b"EXEC")
@@ -210,8 +212,8 @@ def _last_changed_batch(path: Path) -> int:
         while trailer is not None and trailer.batch_start and not trailer.follows_gap:
             later, start = trailer, max(0, trailer.batch_start)
             trailer = parse_trailer(data[max(0, start - ANNOTATION_BYTES_MAX) : start], start)
-            crc = trailer and crc32(data[start : later.end], crc_after(trailer.checksum))
-            if crc != crc_after(later.checksum):
+            crc = trailer and crc32(data[start : later.end], trailer.crc)
+            if crc != later.crc:
                 return later.end
     return 0
 

@@ -231,3 +231,29 @@ def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_fil
         client.call("CLUSTER", "SHARED", "ACL", "DELUSER", "app")
         assert main(["restore", cluster.address, str(tmp_path / "backup"), "--with-settings", "--yes"]) == 0
         assert client.call("ACL", "LIST") == users
+
+
+@pytest.mark.parametrize(
+    "release", [releases.LATEST, releases.FIRST_CHECKSUMMED], ids=lambda value: value[:8]
+)
+@pytest.mark.parametrize(("acks", "fsync"), [("1", "always"), ("0", "everysec")])
+@pytest.mark.ci_cases(1)
+def test_a_downgrade_after_a_crash_prefers_no_older_replica(tmp_path, release, acks, fsync):
+    """The stopped replica has an exact position, within the last run of the nodes that are killed."""
+    options = {"cluster-write-acks": acks, "appendfsync": fsync, "enable-debug-command": "yes"}
+    with UnshardedCluster(tmp_path, **options, **persistence("yes")) as cluster:
+        primary, (stopped, other) = cluster.wait_for_roles()
+        for port in (primary, other):
+            cluster.client(port).call("DEBUG", "PAUSE-CRON", "1")
+        for count in range(1, 41):
+            assert cluster.client(primary).call("INCR", "n") == count
+            if count == 20:
+                cluster.terminate(stopped)
+        cluster.kill(primary, other)
+        for count, command in enumerate((releases.node_command(release), NODE_COMMAND), 41):
+            cluster.local._command = command
+            cluster.restart(stopped, other, primary)
+            owner, replicas = cluster.wait_for_roles()
+            wait_for_reads(cluster, owner)
+            assert cluster.client(owner).call("INCR", "n") == count
+            cluster.kill(owner, *replicas)

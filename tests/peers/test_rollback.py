@@ -34,7 +34,7 @@ def test_only_a_time_since_the_last_rewrite_is_accepted(launch, oracle, release)
     replica.replicate(primary)
     replica.wait_for("persistence", "aof_rewrite_in_progress", "0")
     primary.rewrite_aof()
-    primary.ok("SET", "key", "good")
+    primary.run(*["SET key good", "WAIT 1 0"] * 10)  # The last ones get short trailers.
     replica.catch_up(primary)
     good_s = int(time.time())
     until("the next second", lambda: time.time() > good_s + 1)

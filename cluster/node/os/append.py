@@ -7,6 +7,7 @@ import os
 import threading
 from collections.abc import Callable
 
+from starling.cluster.node.os.append_write import write_buffer
 from starling.cluster.node.os.files import OsFiles, folder_of
 from starling.cluster.node.runtime.errors import error_text
 
@@ -25,6 +26,7 @@ class OsAppendFile:
         self._calls = calls = files.calls
         self._in_background = in_background
         self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+        self._is_direct = calls.write is os.write and calls.is_main_thread()
         self._is_torn = False
         self._is_closed = False
         self._syncs = 0
@@ -45,9 +47,15 @@ class OsAppendFile:
         """Appends data. A partial write is truncated away, so that later data never follows half a record."""
         if self._is_torn:
             self._truncate()
-        written, size = 0, len(data)
+        written = write_buffer(self._descriptor, data) if self._is_direct and type(data) is bytearray else 0
+        size = len(data)
+        if written < size:
+            self._write_rest(data, written)
+        self.size_bytes += size
+
+    def _write_rest(self, data: bytes | bytearray, written: int) -> None:
         try:
-            while written < size:
+            while written < len(data):
                 count = self._calls.write(self._descriptor, memoryview(data)[written:] if written else data)
                 written += count
         except (OSError, MemoryError):
@@ -55,7 +63,6 @@ class OsAppendFile:
                 self._is_torn = True
                 self._truncate()
             raise
-        self.size_bytes += written
 
     def _truncate(self) -> None:
         self._calls.ftruncate(self._descriptor, self.size_bytes)

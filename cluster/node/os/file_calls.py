@@ -16,7 +16,7 @@ from starling.cluster.node.os.descriptors import open_file
 from starling.cluster.node.os.system import swap_names, sync_data, sync_file
 from starling.cluster.node.os.threads import Threads
 
-_SYNCED_SIZE = "user.starling.synced"
+_SYNCED_SIZE = b"user.starling.synced"
 _WAIT_INTERVAL_S = 0.02
 
 
@@ -110,7 +110,7 @@ class OsFileCalls:
     def pread(self, descriptor: int, size_bytes: int, offset: int) -> bytes:
         return os.pread(descriptor, size_bytes, offset)
 
-    write = staticmethod(os.write)  # Every batch of writes calls this, so it has no Python wrapper.
+    write = staticmethod(os.write)  # OsAppendFile recognizes this function, and bypasses it.
 
     def ftruncate(self, descriptor: int, size_bytes: int) -> None:
         os.ftruncate(descriptor, size_bytes)

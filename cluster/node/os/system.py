@@ -65,7 +65,7 @@ def sync_file(descriptor: int) -> None:
 
 def sync_data(descriptor: int) -> None:
     """Like sync_file(), but may skip metadata that is not needed for reading the file. Raises OSError."""
-    if hasattr(os, "fdatasync") and not hasattr(fcntl, "F_FULLFSYNC"):
+    if hasattr(os, "fdatasync") and "F_FULLFSYNC" not in vars(fcntl):  # A failing hasattr() is slow.
         os.fdatasync(descriptor)
     else:
         sync_file(descriptor)

@@ -13,6 +13,7 @@ from functools import partial
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import AppendFile, Wait, World
+from starling.protocol.aof_primitives import add_number, clear
 from starling.protocol.position import Position, parse_position
 
 BYTES_MAX = 256 * 1024
@@ -27,7 +28,7 @@ class AckLog:
         self._world = world
         self.name = f"{config_file}.acked"
         self._named = Position()
-        self._offset = 0
+        self._offset, self._line = 0, bytearray()
         self._file: AppendFile | None = None
         self._synced = self._named
         self._sync_due_ms: int | None = 0
@@ -60,7 +61,9 @@ class AckLog:
         if self._file is None or self._file.size_bytes > BYTES_MAX:
             self._begin(replace(self._named, offset=offset))
         elif offset != self._offset:
-            self._file.write(b"%d\n" % offset)
+            clear(self._line)
+            add_number(self._line, b"", offset, b"\n")
+            self._file.write(self._line)
             self._offset = offset
 
     def _begin(self, position: Position) -> None:

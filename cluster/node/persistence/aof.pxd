@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.node.os.append cimport OsAppendFile
 from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
 from starling.cluster.node.persistence.saved_writes cimport SavedWrites
 from starling.cluster.server.aof_buffer cimport AofBuffer
@@ -8,7 +9,7 @@ from starling.cluster.server.server cimport Server
 from starling.protocol.aof_primitives cimport clear
 from starling.protocol.resp.primitives cimport new_buffer
 
-cdef Py_ssize_t _REUSED_BYTES_MAX
+cdef Py_ssize_t _REUSED_BYTES_MAX, _LATENCY_NS_MIN
 
 
 @cython.final
@@ -17,23 +18,29 @@ cdef class AofWriter:
     cdef Server _server
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef object _options, _faults, _file, _next, _postponed_since_ms, _world, _synced_ms
+    cdef object _options, _faults, _next, _postponed_since_ms, _world
+    cdef OsAppendFile _file  # The simulator's files extend this class.
+    cdef dict _settings
     cdef tuple _rewound
     cdef list _syncing
     cdef str _write_error
-    cdef long long _unsynced_bytes, _written_bytes, _written_offset
+    cdef public str state
+    cdef long long _unsynced_bytes, _written_bytes, _written_offset, _synced_ms
     cdef public long long size_bytes
     cdef readonly SavedWrites saved_writes
     cdef dict __dict__
 
-    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, size=Py_ssize_t)
+    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, size=Py_ssize_t)
     cpdef flush(self, bint force=*)
-    cdef _sync_if_always(self)
+    cpdef long long synced_position_offset(self) noexcept
+    @cython.locals(policy=str)
+    cpdef bint always_syncs(self) except -1
+    cdef inline int _sync_if_always(self) except -1
     cdef bint _skips_fsync(self) except -1
     cdef list _files_to_sync(self)
     @cython.locals(began_ns=cython.longlong, spent_ns=cython.longlong)
     cdef _sync_now(self)
     cdef _mark_synced(self, long long size_bytes, long long offset)
-    cdef _record_write(self, long long spent_ns)
+    cdef _record_slow_write(self, long long spent_ns)
     cdef _clear_write_error(self)
     cdef bint _is_busy(self) except -1

@@ -45,6 +45,8 @@ ERROR_LOG_INTERVAL_MS: Final = 30_000
 UNWRITTEN_BYTES_MAX: Final = 32 << 20
 """How much the buffer may grow after a write has failed. A replica cannot refuse its primary's writes."""
 _REUSED_BYTES_MAX = 4096
+_LATENCY_NS_MIN = 1_000_000
+"""The lowest threshold of the latency monitor."""
 
 
 @dataclass(slots=True)
@@ -79,7 +81,10 @@ class AofWriter:
         self._log = log
         self._server = server
         self._options = server.options
-        self._loop, self._faults = server.statistics.loop, server.faults
+        self._settings = vars(server.options)
+        """Each write reads `appendfsync` here, which is cheaper than an attribute, and never outdated."""
+        self._loop = server.statistics.loop
+        self._faults = None if server.options.enable_debug_command == "no" else server.faults
         self._aof_buffer = server.aof_buffer
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
@@ -217,7 +222,7 @@ class AofWriter:
         aof_buffer = self._aof_buffer
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
-        if not aof_buffer.pending:
+        if self._write_error and not aof_buffer.pending:
             self._clear_write_error()
 
     def _open(self, name: str) -> AppendFile:
@@ -306,13 +311,15 @@ class AofWriter:
             self._discard_buffered(aof_buffer.fed_bytes)
         if file is None or not aof_buffer.pending:
             return
-        if not force and self._is_busy():
+        if not self._syncing:
+            self._postponed_since_ms = None
+        elif not force and self._is_busy():
             return
-        if self._faults.aof_flush_delay_us:
+        if self._faults is not None and self._faults.aof_flush_delay_us:
             self._world.stall(self._faults.aof_flush_delay_us)
         began_ns = self._server.clock.stopwatch_ns()
         try:
-            self.annotations.append()
+            self.annotations.end_batch()
             increment = self._next  # In compiled code, only this reference outlasts drop_increment().
             if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
                 self._write_next(increment)
@@ -321,7 +328,10 @@ class AofWriter:
             self._write_failed(error)
             return
         finally:
-            self._record_write(self._server.clock.stopwatch_ns() - began_ns)
+            spent_ns = self._server.clock.stopwatch_ns() - began_ns
+            self._loop.aof_ns += spent_ns
+            if spent_ns >= _LATENCY_NS_MIN:
+                self._record_slow_write(spent_ns)
         size = len(aof_buffer.pending)
         if size <= _REUSED_BYTES_MAX:
             clear(aof_buffer.pending)
@@ -331,7 +341,8 @@ class AofWriter:
         self._written_bytes, self._written_offset = aof_buffer.taken_bytes, self._server.replication.offset
         self._unsynced_bytes += size
         self.size_bytes += size
-        self._clear_write_error()
+        if self._write_error:
+            self._clear_write_error()
         self._sync_if_always()
         if self.saved_writes is not None:
             self.saved_writes.written()
@@ -349,37 +360,34 @@ class AofWriter:
             self.drop_increment()
         increment.fed_bytes = aof_buffer.fed_bytes
 
-    def _sync_if_always(self) -> None:
-        if self._options.appendfsync != "always":
-            return
-        if self._skips_fsync():
-            self._server.replication.synced_offset = -1
-        else:
-            self._sync_now()
+    def always_syncs(self) -> bool:
+        policy: str = self._settings["appendfsync"]
+        return policy[0] == "a"  # Compiled code compares a character without a call.
 
-    def _record_write(self, spent_ns: int) -> None:
-        """Records the duration of a write, for the latency monitor also under its likely cause."""
-        server = self._server
-        self._loop.aof_ns += spent_ns
-        if spent_ns >= 1_000_000:  # This is the lowest threshold.
-            cause = (
-                "pending-fsync" if self._syncing else "active-child" if self._children.is_running else "alone"
-            )
-            server.record_latency(f"aof-write-{cause}", spent_ns)
-            server.record_latency("aof-write", spent_ns)
+    def _sync_if_always(self) -> None:
+        if self.always_syncs():
+            if self._skips_fsync():
+                self._server.replication.synced_offset = -1
+            else:
+                self._sync_now()
+
+    def _record_slow_write(self, spent_ns: int) -> None:
+        """Reports a write to the latency monitor, also under its likely cause."""
+        cause = "pending-fsync" if self._syncing else "active-child" if self._children.is_running else "alone"
+        self._server.record_latency(f"aof-write-{cause}", spent_ns)
+        self._server.record_latency("aof-write", spent_ns)
 
     def _clear_write_error(self) -> None:
         """Clears the write error once the whole buffer has been written."""
-        if self._write_error:
-            self._log("warning", "AOF write error looks solved, Redis can write again.")
-            self._write_error = ""
-            self._publish_error()
+        self._log("warning", "AOF write error looks solved, Redis can write again.")
+        self._write_error = ""
+        self._publish_error()
 
     def _is_busy(self) -> bool:
         """Whether to postpone writing the AOF buffer because an `everysec` fsync is still running. The write
         would block behind it and stall all clients. It is postponed for at most 2 seconds.
         """
-        if not self._syncing or self._options.appendfsync != "everysec":
+        if self._options.appendfsync != "everysec":
             self._postponed_since_ms = None
             return False
         now_ms = self._world.now_ms()
@@ -425,7 +433,9 @@ class AofWriter:
 
     def _skips_fsync(self) -> bool:
         return (
-            self._options.no_appendfsync_on_rewrite and self._children.is_running and not self.holds_up_acks
+            self._settings["no_appendfsync_on_rewrite"]
+            and self._children.is_running
+            and not self.holds_up_acks
         )
 
     def _write_failed(self, error: Exception) -> None:
@@ -461,9 +471,10 @@ class AofWriter:
             self._world.abort(1)
         spent_ns = self._server.clock.stopwatch_ns() - began_ns
         self._loop.aof_ns += spent_ns
-        self._server.record_latency("aof-fsync-always", spent_ns)
+        if spent_ns >= _LATENCY_NS_MIN:
+            self._server.record_latency("aof-fsync-always", spent_ns)
         self._unsynced_bytes = 0
-        self._synced_ms = self._world.now_ms()
+        self._synced_ms = self._server.clock.monotonic_ms()
         self._mark_synced(self._written_bytes, self._written_offset)
 
     def _mark_synced(self, size_bytes: int, offset: int) -> None:
@@ -485,6 +496,7 @@ class AofWriter:
         now_ms = self._world.now_ms()
         if self._file is not None:
             self.record_ids()
+            self.annotations.tick()
             self.backlog.trim()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
@@ -498,6 +510,8 @@ class AofWriter:
             and not self._skips_fsync()
             and now_ms - self._synced_ms >= SYNC_INTERVAL_MS
         ):
+            self.annotations.end_run()  # Its claim must not cover the writes that this fsync postpones.
+            self.flush()
             self._start_sync()
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
             # The replication offset can advance without any write, through PINGs. That part counts as
@@ -514,6 +528,8 @@ class AofWriter:
         """
         if self._syncing or (not self.is_healthy and self._world.now_ms() < self._retry_ms):
             return
+        if self._file is not None:
+            self.annotations.end_run()
         self.flush()
         if self._file is not None and self._unsynced_bytes:
             self._start_sync()

@@ -16,7 +16,7 @@ from starling.cluster.node.persistence.aof_segments import Segment, read_trailer
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import AofFile
-from starling.protocol.aof_trailers import FileLink, Trailer, crc_after
+from starling.protocol.aof_trailers import FileLink, Trailer
 
 UNSYNCED_MS = 2000
 """How long a replica may take to fsync what it has received. Until then, a power cut can make it need those
@@ -118,9 +118,7 @@ class AofBacklog:
         with contextlib.suppress(OSError):
             while trailer is not None and (checkpoint := trailer.checkpoint) is not None:
                 file, origin, _ = self._increments[0]
-                found.append(
-                    (trailer.offset, trailer.data_offset, origin + trailer.end, crc_after(trailer.checksum))
-                )
+                found.append((trailer.offset, trailer.data_offset, origin + trailer.end, trailer.crc))
                 if trailer.follows_gap or trailer.offset <= oldest_offset:
                     break
                 if end := trailer.start - checkpoint.distance:
@@ -136,7 +134,7 @@ class AofBacklog:
         for file in self._folder.manifest.history:
             if file.sequence == link.sequence < later.file.sequence and file.name.endswith(".incr.aof"):
                 trailer = read_trailer(self._world.files, self._folder.path(file.name), link.end)
-                if trailer is not None and crc_after(trailer.checksum) == link.crc:
+                if trailer is not None and trailer.crc == link.crc:
                     self._increments.insert(0, _Increment(file, later.start_at - link.end, later.since_ms))
                     return trailer
         return None

@@ -15,7 +15,6 @@ from zlib import crc32
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_replay import AofReplay
-from starling.cluster.node.persistence.aof_segments import read_trailer
 from starling.cluster.node.persistence.aof_verify import (
     TornBatch,
     find_torn_batch,
@@ -31,7 +30,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.store import dump
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
-from starling.protocol.aof_trailers import SEED_FIELD, Trailer, crc_after
+from starling.protocol.aof_trailers import SEED_FIELD, Trailer
 from starling.protocol.history import up_to
 from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
@@ -62,7 +61,8 @@ class AofLoader:
         self._server = server
         self._engine = engine
         self._folder = folder
-        self._finished_files_bytes = self._trailer_end = 0
+        self._finished_files_bytes = 0
+        self._trailer: Trailer | None = None
         self.has_loaded = self._has_unchecked_rdb = False
         self.position = Position()
         """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
@@ -120,15 +120,12 @@ class AofLoader:
         if self.is_damaged or not (self.position.id and self._folder.manifest.increments):
             return None
         file = self._folder.manifest.increments[-1]
-        path = self._folder.path(file.name)
-        trailer = read_trailer(self._files, path, self._folder.size_bytes(file))
+        path, trailer = self._folder.path(file.name), self._trailer
         if self._has_unchecked_rdb:
             self._log("notice", "Without rdbchecksum, the AOF's base file allows no partial resync.")
-        elif trailer is None:
+        elif trailer is None or trailer.end != self._folder.size_bytes(file):
             self._log("notice", "The AOF does not end with a checksum, so it allows no partial resync.")
-        elif crc_after(trailer.checksum) == self.crc and (
-            checkpoint := last_checkpoint(self._files, path, trailer)
-        ):
+        elif checkpoint := last_checkpoint(self._files, path, trailer):
             return trailer, checkpoint
         return None
 
@@ -154,9 +151,9 @@ class AofLoader:
                 f"AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest"
             ) from error
         # Whatever follows the last trailer, such as a torn write, must not hide damage before it.
-        if not is_base and (trailer := read_trailer(self._files, path, self._trailer_end)):
-            self.crc = yield from sum_range(self._files, path, position, self._trailer_end, self.crc)
-            self.is_damaged, position = crc_after(trailer.checksum) != self.crc, self._trailer_end
+        if not is_base and (trailer := self._trailer) and trailer.end <= self._folder.size_bytes(file):
+            self.crc = yield from sum_range(self._files, path, position, trailer.end, self.crc)
+            self.is_damaged, position = trailer.crc != self.crc, trailer.end
             if self.is_damaged and self.position.offset == trailer.offset:
                 # PINGs after the last write must not make this copy seem newer than an intact one.
                 ancestors = up_to(self.position.ancestors, trailer.data_offset)
@@ -223,20 +220,19 @@ class AofLoader:
         reader = AofReader(position)
         replay = AofReplay(self._server, self._engine, file.name, reader, self.position)
         try:
-            for part in _split(parts, torn.trailer_start - position) if torn else parts:
+            for part in _split(parts, torn.start - position) if torn else parts:
                 reader.feed(part)
                 while count := replay.step():
                     pause(self._world, count, delay_us)
                     self.loaded_bytes = self._finished_files_bytes + reader.position
                     yield True
-                if torn and replay.intact_bytes == torn.trailer_start:
+                if torn and replay.intact_bytes == replay.trailer_end == torn.start:
                     break
         except CorruptAof as error:
             raise self._classify(file, error, replay.intact_bytes) from None
         finally:
-            self.position, self._trailer_end = replay.position, replay.trailer_end
-        if torn and replay.intact_bytes == torn.trailer_start:
-            self._trailer_end = torn.start
+            self.position, self._trailer = replay.position, replay.last_trailer
+        if torn and replay.intact_bytes == replay.trailer_end == torn.start:
             if torn.damage:
                 raise self._classify(file, torn.damage, torn.start)
             raise Truncated(torn.start, "incomplete write")

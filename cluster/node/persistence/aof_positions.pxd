@@ -5,10 +5,12 @@ from starling.cluster.replication.formats cimport Formats
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.aof_delta cimport DeltaEncoder
-from starling.protocol.aof_primitives cimport add_number, add_trailer, clear, crc_from, has_at
+from starling.protocol.aof_primitives cimport add_number, add_short_trailer, add_trailer, clear, crc_from, has_at
 from starling.protocol.reused_lists cimport drop_all
 
+cdef bytes _SELECT
 cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
+cdef long long _RUN_BYTES_MAX, _BATCHES_BEFORE_RUN
 
 
 @cython.final
@@ -21,23 +23,38 @@ cdef class PositionAnnotations:
     cdef Formats _formats
     cdef bytearray _fields
     cdef str _position_id, _checkpoint_id
-    cdef object _backlog, _ancestors, _link
+    cdef object _backlog, _options, _ancestors, _link
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset
     cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
-    cdef bint _had_field_expiry
+    cdef long long _run_bytes, _run_end_offset, _database, _batches, _batches_at_tick
+    cdef bint _had_field_expiry, _is_primary
 
     cdef long long _flaws(self) noexcept
     @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
     cpdef append(self)
     @cython.locals(replication=Replication)
-    cdef bint _has_position(self) except -1
-    cdef bint _is_exact(self) except -1
+    cdef inline bint _has_position(self) except -1
+    @cython.locals(is_whole=cython.bint)
+    cdef inline bint _is_exact(self) except -1
     @cython.locals(replication=Replication)
     cdef bint _is_applied(self) except -1
-    @cython.locals(replication=Replication, offset=cython.longlong, is_plain=cython.bint)
+    @cython.locals(replication=Replication, offset=cython.longlong)
     cdef _append_position(self)
-    cdef _describe_stream(self)
+    cdef inline int _describe_stream(self) except -1
+    cpdef int end_batch(self) except -1
+    cpdef take_stream(self)
+    cpdef tick(self)
+    cpdef end_run(self)
+    @cython.locals(is_plain=cython.bint)
+    cdef inline bint _has_same_ids(self) except -1
+    cdef inline bint _begins_with(self, bytes prefix) noexcept
+    cdef inline bint _is_in_same_stream(self) except -1
+    cdef inline bint _is_usual_batch(self) except -1
+    @cython.locals(delta=bytearray)
+    cdef inline int _append_short_trailer(self) except -1
+    cdef bytearray _begin_run(self, bytearray delta)
+    cdef inline int _begin_batch(self) except -1
     @cython.locals(
         replication=Replication,
         aof_buffer=AofBuffer,
@@ -47,11 +64,10 @@ cdef class PositionAnnotations:
         start=cython.longlong,
         may_select=cython.bint,
         delta=bytearray,
-        database=cython.longlong,
         has_gap=cython.bint,
         is_checkpoint=cython.bint,
     )
     cdef _append_trailer(self)
-    cdef bint _is_checkpoint_due(self, long long at) except -1
+    cdef inline bint _is_checkpoint_due(self, long long at) except -1
     @cython.locals(pending=bytearray, start=cython.longlong)
     cdef _sum(self)

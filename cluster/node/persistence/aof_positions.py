@@ -4,7 +4,7 @@
 replica has newer data. It comes after the writes that it covers, so it holds even in a truncated file.
 
 The trailer (protocol/aof_trailers.py) says more: the files up to here are exactly the data at that offset.
-It is left out whenever that may not be true.
+It is left out whenever that may not be true. A short trailer stands for both annotations.
 """
 
 from __future__ import annotations
@@ -13,14 +13,26 @@ from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.aof_delta import DeltaEncoder
-from starling.protocol.aof_primitives import add_number, add_trailer, clear, crc_from, has_at
-from starling.protocol.aof_trailers import BATCH, UNTRACKED, Checkpoint, FileLink, delta_lines
+from starling.protocol.aof_primitives import (
+    add_number,
+    add_short_trailer,
+    add_trailer,
+    clear,
+    crc_from,
+    has_at,
+)
+from starling.protocol.aof_trailers import BATCH, UNTRACKED, Checkpoint, FileLink, delta_lines, run_header
 from starling.protocol.position import Ancestors, Position
 from starling.protocol.reused_lists import drop_all
 
+_SELECT = b"*2\r\n$6\r\nSELECT"
 _CHECKPOINT_BYTES = 256 << 10
 _DELTA_BYTES_MAX = 32 << 10
 _INLINE_DELTA_BYTES_MAX = 200
+_RUN_BYTES_MAX = 32 << 10
+"""Limits the stream of a run, and so the error in the position that an earlier release reads from it."""
+_BATCHES_BEFORE_RUN = 4
+"""Ending a run in a pause costs a write and an fsync, so occasional writes get full trailers."""
 
 
 class PositionAnnotations:
@@ -29,7 +41,7 @@ class PositionAnnotations:
     def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
-        self._backlog = backlog
+        self._backlog, self._options = backlog, server.options
         self._divergence, self._formats = server.replication.divergence, server.replication.formats
         self._delta, self._fields = DeltaEncoder(), bytearray()
         self.crc = 0
@@ -42,6 +54,11 @@ class PositionAnnotations:
         self._checkpoint_id = ""
         self._had_field_expiry = False
         self._link = FileLink()
+        self._run_bytes = self._run_end_offset = self._database = 0
+        """The size of the open run in the file, the offset that it may reach, and its database."""
+        self._is_primary = False
+        self._batches = self._batches_at_tick = 0
+        """The number of batches since the last pause."""
 
     @property
     def last(self) -> Position:
@@ -90,12 +107,32 @@ class PositionAnnotations:
 
     def stop(self) -> None:
         self._replication.unrecorded = None
+        self._run_bytes = 0
         self._backlog.clear()
 
     # Annotating
 
+    def end_batch(self) -> None:
+        """Must be called before the buffer is written."""
+        self._batches += 1
+        if self._batches > _BATCHES_BEFORE_RUN and self._is_in_same_stream() and self._is_usual_batch():
+            self._append_short_trailer()
+        else:
+            self.append()
+
+    def tick(self) -> None:
+        """Ends the run when writes pause, so that earlier releases find the exact position after a crash."""
+        if self._batches == self._batches_at_tick:
+            self._batches = 0
+            self.end_run()
+        self._batches_at_tick = self._batches
+
+    def end_run(self) -> None:
+        if self._run_bytes and self._is_applied():
+            self.append()
+
     def append(self) -> None:
-        """Ends the batch, unless nothing has changed. Must be called before the buffer is written."""
+        """Ends the batch and any run with a full trailer, unless nothing has changed."""
         replication, aof_buffer = self._replication, self._aof_buffer
         if self._has_position():
             fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
@@ -152,20 +189,25 @@ class PositionAnnotations:
         replication = self._replication
         return replication.primary is None or replication.written_offset >= replication.data_offset
 
+    def _has_same_ids(self) -> bool:
+        replication = self._replication
+        is_plain = replication.pinned is None and not self._divergence.error
+        return is_plain and replication.id == self._position_id and replication.ancestors is self._ancestors
+
+    def _begins_with(self, prefix: bytes) -> bool:
+        return has_at(self._aof_buffer.pending, prefix, self._batch_at - self._aof_buffer.taken_bytes)
+
     def _append_position(self) -> None:
         replication = self._replication
         offset = replication.offset if replication.primary is None else replication.written_offset
-        is_plain = replication.pinned is None and not self._divergence.error
-        if not (
-            is_plain and replication.id == self._position_id and replication.ancestors is self._ancestors
-        ):
+        if not self._has_same_ids():
             position = replication.position()
             offset = position.offset
             if (position.id, position.ancestors) != (self._position_id, self._ancestors):
                 self._aof_buffer.pending += position_line(position.encode())
                 self.position_offset = offset
             self._position_id, self._ancestors = position.id, position.ancestors
-        if offset != self.position_offset:
+        if offset != self.position_offset or self._run_bytes:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
             self.position_offset = offset
 
@@ -184,6 +226,66 @@ class PositionAnnotations:
             finally:
                 drop_all(pieces)
 
+    def _is_in_same_stream(self) -> bool:
+        """Returns whether all that the last full trailer says still holds, except for the offsets."""
+        replication = self._replication
+        return (
+            replication.unrecorded is not None
+            and replication.offset <= self._run_end_offset
+            and self._is_primary == (replication.primary is None)
+            and (self._is_primary or replication.written_offset == replication.data_offset)
+            and self._is_exact()
+            and self._has_same_ids()
+            and self._database == replication.database
+            and not self._is_checkpoint_due(self._batch_at)
+        )
+
+    def _is_usual_batch(self) -> bool:
+        """Returns whether the delta alone gives the size of the batch and the offsets after it."""
+        replication, aof_buffer, delta = self._replication, self._aof_buffer, self._delta
+        self._describe_stream()
+        return (
+            0 < delta.copied_bytes == aof_buffer.taken_bytes + len(aof_buffer.pending) - self._batch_at
+            and self._stream_offset + delta.stream_bytes == replication.offset
+            and self._stream_offset + delta.data_bytes == replication.data_offset
+            and not (delta.has_literal or self._begins_with(_SELECT))
+            and len(delta.text) < _INLINE_DELTA_BYTES_MAX
+        )
+
+    def _append_short_trailer(self) -> None:
+        replication, aof_buffer = self._replication, self._aof_buffer
+        pending, delta = aof_buffer.pending, self._delta.finish()
+        if not self._run_bytes:
+            delta = self._begin_run(delta)
+        self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.taken_bytes, delta, self.crc)
+        self._run_bytes += aof_buffer.taken_bytes + len(pending) - self._batch_at
+        self.position_offset = replication.offset if self._is_primary else replication.data_offset
+        self._begin_batch()
+
+    def _begin_run(self, delta: bytearray) -> bytearray:
+        """Appends the header of a run, and returns a delta that skips it.
+
+        If an earlier release took the run's start as a crashed primary's position, a replica with fewer
+        writes could seem newer. So the primary claims the run's end. It must not if only its in-sync replicas
+        are sure to have every acknowledged write.
+        """
+        options = self._options
+        relies_on_replicas = options.cluster_write_acks and options.appendfsync != "always"
+        claims = self._is_primary and options.cluster_enabled and not relies_on_replicas
+        header = run_header(
+            self._stream_offset,
+            self._database,
+            is_primary=self._is_primary,
+            claimed_offset=self._run_end_offset if claims else 0,
+        )
+        self._aof_buffer.pending += header
+        return delta + b"s%d" % len(header)
+
+    def _begin_batch(self) -> None:
+        self._summed_at = self._batch_at = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
+        self._stream_offset = self._replication.offset
+        self._delta.begin(self._batch_at)
+
     def _append_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer
         self._describe_stream()
@@ -191,7 +293,7 @@ class PositionAnnotations:
         has_gap = replication.unrecorded is None or self._stream_offset + self._delta.stream_bytes != offset
         delta = bytearray() if has_gap else self._delta.finish()
         start = self._batch_at - aof_buffer.taken_bytes
-        may_select = has_at(pending, b"*2\r\n$6\r\nSELECT", start) or has_at(pending, b"#TS:", start)
+        may_select = self._begins_with(_SELECT) or self._begins_with(b"#TS:")
         if may_select and not has_gap and self._summed_at == self._batch_at:
             pending[start:start] = BATCH
             delta = bytearray(b"s%d" % len(BATCH)) + delta
@@ -209,15 +311,17 @@ class PositionAnnotations:
             )
             delta = delta + checkpoint.encode()
         clear(self._fields)
-        add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at, b" ")
+        add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at + self._run_bytes, b" ")
         add_number(self._fields, b"", offset, b" ")
         add_number(self._fields, b"", offset - replication.data_offset, b" ")
         add_number(self._fields, b"", replication.database, b" ")
+        if self._run_bytes and not has_gap:
+            add_number(self._fields, b"f0s", self._run_bytes, b"")
         self._sum()
         self.crc = add_trailer(pending, self._fields, delta, self.crc)
-        self._summed_at = self._batch_at = aof_buffer.taken_bytes + len(pending)
-        self._stream_offset = offset
-        self._delta.begin(self._batch_at)
+        self._begin_batch()
+        self._run_bytes, self._run_end_offset = 0, offset + _RUN_BYTES_MAX
+        self._database, self._is_primary = replication.database, replication.primary is None
         if has_gap:
             self._backlog.clear()
             replication.unrecorded = []

@@ -12,11 +12,14 @@ cdef class AofReplay:
     cdef object _server, _engine, _name, _position
     cdef CommandTable _table
     cdef AofReader _reader
-    cdef bytes _later_offset
+    cdef bytes _trailer
+    cdef object _offset, _run_offset, _run_database
+    cdef bint _is_primary
     cdef readonly object multi_offset
     cdef readonly long long trailer_end
 
     cdef _read(self, list commands)
     cdef _note(self, Annotation annotation)
+    cdef _note_position(self, bytes text)
     @cython.locals(entry=CommandEntry)
     cdef _check(self, list argv, long long start)

@@ -9,6 +9,8 @@ from starling.cluster.engine.peer_commands import is_translated
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.server.server import Server
 from starling.protocol.aof import Annotation, AofReader, CorruptAof
+from starling.protocol.aof_delta import measure
+from starling.protocol.aof_trailers import RUN, TRAILER, Trailer, parse_trailer
 from starling.protocol.integers import parse_integer
 from starling.protocol.position import Position, parse_position
 from starling.protocol.rdb.errors import quote_key
@@ -30,19 +32,28 @@ class AofReplay:
         self._name = name
         self._reader = reader
         self._position = position
-        self._later_offset = b""
-        """The last annotated offset after `_position`. It is parsed on demand, as most are superseded."""
+        self._offset = position.offset
         self.multi_offset: int | None = None
         """The file offset of the MULTI that is still open."""
-        self.trailer_end = 0
-        """The file offset after the last `#SUM:` annotation."""
+        self.trailer_end, self._trailer = 0, b""
+        """The file offset after the last trailer, and its line."""
+        self._run_offset = -1
+        """The replication offset after the last short trailer, or -1 outside a run."""
+        self._run_database, self._is_primary = 0, False
 
     @property
     def position(self) -> Position:
         """The last replication id and offset that an annotation outside a transaction has recorded."""
-        if not self._later_offset:
-            return self._position
-        return Position(self._position.id, int(self._later_offset), self._position.ancestors)
+        return Position(self._position.id, self._offset, self._position.ancestors)
+
+    @property
+    def last_trailer(self) -> Trailer | None:
+        """The last trailer. A short one gets its offsets and database from its run."""
+        trailer, offset = parse_trailer(self._trailer, self.trailer_end), self._run_offset
+        if trailer is None or trailer.database >= 0:
+            return trailer
+        data_offset = offset - trailer.offset + trailer.data_offset
+        return trailer._replace(offset=offset, data_offset=data_offset, database=self._run_database)
 
     @property
     def intact_bytes(self) -> int:
@@ -76,15 +87,28 @@ class AofReplay:
                 commands.append(record)
 
     def _note(self, annotation: Annotation) -> None:
-        if annotation.is_trailer:
-            self.trailer_end = self._reader.position
-        text = annotation.position
-        if not text or self.multi_offset is not None:
-            return
-        if text.isdigit():
-            self._later_offset = text
-        else:
-            self._position, self._later_offset = parse_position(text), b""
+        line, text = annotation.line, annotation.position
+        if text:
+            if self.multi_offset is None:
+                self._note_position(text)
+        elif line.startswith(b"#SUM:"):
+            self.trailer_end, self._trailer, self._run_offset = self._reader.position, line, -1
+        elif short := TRAILER.fullmatch(line):
+            self.trailer_end, self._trailer = self._reader.position, line
+            if self._run_offset >= 0:
+                _, stream_bytes, data_bytes = measure(short["short"])
+                if self.multi_offset is None:
+                    self._offset = self._run_offset + (stream_bytes if self._is_primary else data_bytes)
+                self._run_offset += stream_bytes
+        elif run := RUN.fullmatch(line):
+            self._run_offset, self._run_database, self._is_primary = int(run[1]), int(run[2]), run[3] == b"1"
+
+    def _note_position(self, text: bytes) -> None:
+        if not text.isdigit():
+            self._position = parse_position(text)
+            self._offset = self._position.offset
+        elif text == b"0" or not text.startswith(b"0"):  # run_header() explains the leading zero.
+            self._offset = int(text)
 
     def _check(self, argv: list[bytes], start: int) -> None:
         """Validates the command at the file offset `start`, and keeps track of transactions."""

@@ -13,7 +13,7 @@ from zlib import crc32
 from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES, read_trailer
 from starling.cluster.node.world import Files
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
-from starling.protocol.aof_trailers import BATCH, SEED_LINE, TRAILER, UNTRACKED, Trailer, crc_after
+from starling.protocol.aof_trailers import BATCH, RUN, SEED_LINE, TRAILER, UNTRACKED, Trailer, crc_after
 
 TORN_BYTES_MAX = 16 << 20
 
@@ -44,10 +44,9 @@ def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer
 
 class TornBatch(NamedTuple):
     """An incomplete batch at the end of the AOF. A stored value can look like a trailer, so the caller must
-    check that a record really begins at `trailer_start`.
+    check that a real one ends at `start`.
     """
 
-    trailer_start: int
     start: int
     damage: CorruptAof | None = None
 
@@ -62,12 +61,14 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> TornBatch | Non
         return None
     start = max(0, synced_bytes - ANNOTATION_BYTES_MAX, size_bytes - TORN_BYTES_MAX)
     data = files.read_range(path, start, size_bytes)
-    trailer_start = end = crc = 0
+    end = summed = crc = header_at = 0
     for match in TRAILER.finditer(data):
-        crc, before = crc_after(match["crc"]), crc
-        if end and crc32(data[end : match.end()], before) != crc:
-            break
-        trailer_start, end = start + match.start(), match.end()
+        expected = crc_after(match)
+        # The last fsync ended with a real trailer. A match before that may be part of a stored value.
+        is_checked = end and start + match.end() > synced_bytes
+        crc, summed = crc32(data[summed : match.end()], crc) if is_checked else expected, match.end()
+        if crc == expected:
+            end = summed
     if not end or start + end < synced_bytes:
         return None
     reader, is_first, is_in_multi = AofReader(end), not data.startswith(BATCH, end), False
@@ -76,13 +77,15 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> TornBatch | Non
         while True:
             at, record = reader.position, reader.next()
             if record is None:
-                return TornBatch(trailer_start, start + end) if at < len(data) or is_in_multi else None
+                return TornBatch(start + end) if at < len(data) or is_in_multi else None
             if isinstance(record, list):
                 # Redis and earlier releases append many batches without a trailer, and begin with SELECT.
                 if is_first and record[0].upper() == b"SELECT":
                     return None
                 is_first, is_in_multi = False, record[0] == b"MULTI" or (is_in_multi and record[0] != b"EXEC")
-            elif data.startswith(UNTRACKED, at) or TRAILER.match(data, at):
+            elif RUN.match(record.line):
+                header_at = reader.position
+            elif (record.line == UNTRACKED and at != header_at) or TRAILER.match(record.line):
                 return None
     except CorruptAof as error:
-        return TornBatch(trailer_start, start + end, CorruptAof(start + error.offset, error.reason))
+        return TornBatch(start + end, CorruptAof(start + error.offset, error.reason))

@@ -1,5 +1,8 @@
 cimport cython
 
+from starling.cluster.core.data.count cimport Count
+from starling.cluster.node.persistence.ack_log cimport AckLog
+from starling.cluster.node.persistence.aof cimport AofWriter
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 
@@ -8,7 +11,15 @@ from starling.cluster.server.aof_buffer cimport AofBuffer
 cdef class DataProof:
     cdef Replication _replication
     cdef AofBuffer _aof_buffer
-    cdef public object _core, _aof, _acks, _growing_under, _is_running
+    cdef AofWriter _aof
+    cdef AckLog _acks
+    cdef Count _inputs
+    cdef str _growing_id
+    cdef long long _growing_changes
+    cdef public object _core, _is_running
     cdef dict __dict__
 
-    cdef tuple _conditions(self)
+    @cython.locals(offset=cython.longlong)
+    cpdef aof_synced(self)
+    cdef bint _is_still_growing(self) except -1
+    cdef long long _changes(self) noexcept

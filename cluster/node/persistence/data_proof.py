@@ -69,7 +69,7 @@ class DataProof:
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
-        self._growing_under: tuple[object, ...] | None = None
+        self._inputs, self._growing_id, self._growing_changes = server.core.inputs, "", 0
         self._writes = aof.saved_writes
 
     def verify(self, loaded: DataReport, file_state: DataState) -> DataLoaded:
@@ -112,13 +112,13 @@ class DataProof:
 
     def update(self) -> None:
         """Called when the role, the settings or the data change."""
-        self._growing_under = None
+        self._growing_id = ""
         if self._is_running:
             self._save(self._describe())
 
     def aof_synced(self) -> None:
         """Like update(), between an AOF write and its acks. Usually only the offset has changed."""
-        if self._growing_under == self._conditions() and (offset := self._aof.synced_position_offset()) >= 0:
+        if self._is_still_growing() and (offset := self._aof.synced_position_offset()) >= 0:
             try:
                 self._acks.advance(offset)
             except RESOURCE_ERRORS:
@@ -126,11 +126,15 @@ class DataProof:
         else:
             self.update()
 
-    def _conditions(self) -> tuple[object, ...]:
-        """Returns what can end a growing proof without a call of update()."""
-        replication = self._replication
-        data = replication.id, replication.data_generation, replication.divergence.error
-        return self._core.inputs.value, data, self._aof_buffer.gaps, self._is_running
+    def _is_still_growing(self) -> bool:
+        """Checks all that can end a growing proof without a call of update()."""
+        if self._replication.divergence.error or not self._is_running:
+            return False
+        return self._growing_changes == self._changes() and self._growing_id == self._replication.id
+
+    def _changes(self) -> int:
+        """Each of these counters only grows, so their sum changes whenever one does."""
+        return self._inputs.value + self._replication.data_generation + self._aof_buffer.gaps
 
     def tick(self) -> None:
         self.update()
@@ -227,7 +231,7 @@ class DataProof:
             self._retry_ms = self._world.now_ms() + RETRY_MS
             return self._partial()
         if position.id == self._replication.id:
-            self._growing_under = self._conditions()
+            self._growing_id, self._growing_changes = position.id, self._changes()
         if saved is not None and (saved.coverage, saved.source) == (Coverage.GROWING, source):
             return saved if saved.position.id == position.id else replace(saved, position=position)
         return SavedData(Coverage.GROWING, position, source)

@@ -7,6 +7,7 @@ from starling.cluster.replication.replication cimport Replication
 cdef class SavedWrites:
     cdef Replication _replication
     cdef list _replicas
-    cdef object _world, _core, _reported_links
+    cdef object _world, _core
+    cdef Py_ssize_t _reported_links
 
     cpdef written(self)

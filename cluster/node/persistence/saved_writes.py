@@ -15,7 +15,7 @@ class SavedWrites:
         self._world = world
         self._core = core
         self._replication, self._replicas = server.replication, server.primary_side.replicas
-        self._reported_links: int | None = None
+        self._reported_links = -1
 
     def written(self) -> None:
         """Called before writes are answered. After the first that a replica misses, the cron will do."""
@@ -25,7 +25,7 @@ class SavedWrites:
 
     def report(self) -> None:
         core, replication = self._core, self._replication
-        self._reported_links = None
+        self._reported_links = -1
         if core.me.is_replica or core.settings.write_acks or core.local_copy.is_comparing_data:
             return
         online = {each.node_id for each in self._replicas if each.is_online}

@@ -112,3 +112,12 @@ def test_background_work_stays_in_its_directory(tmp_path, world, monkeypatch) ->
     wait(None)
     assert (tmp_path / "file").exists()
     assert world.loop.run_until_complete(done) is None
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
+def test_a_failed_write_of_a_buffer_raises_its_error(world: OsWorld) -> None:
+    file = world.open_append("/dev/full", durable=False)
+    with pytest.raises(OSError, match="No space left"):
+        file.write(bytearray(b"x"))
+    assert file.size_bytes == 0
+    file.close()

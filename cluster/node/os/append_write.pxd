@@ -1,0 +1,1 @@
+cpdef Py_ssize_t write_buffer(int descriptor, bytearray data) except -1
