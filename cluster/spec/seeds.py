@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from functools import lru_cache
 from typing import NamedTuple
 
 BUS_PORT_OFFSET = 10000
@@ -25,6 +26,7 @@ class SeedName(NamedTuple):
         return f"{host}:{self.port}{bus_port}"
 
 
+@lru_cache(maxsize=64)
 def ip_address_of(host: str) -> str:
     """Returns the canonical form of an IP address, or "" if `host` is a name."""
     try:

@@ -139,10 +139,11 @@ PUBLICATIONS_MAX: Final = 4096
 """The maximum number of Pub/Sub messages that one bus message may carry."""
 
 _HEADER = struct.Struct(">2sBBH16sI20sQ")
-_CHECKED_FROM = 22
-assert _HEADER.size == 54
-assert struct.calcsize(">2sBBH16s") == _CHECKED_FROM
-assert struct.calcsize(">2sBBH") == 6
+_UNCHECKED_HEADER, _CHECKED_HEADER = struct.Struct(">2sBBHI12x"), struct.Struct(">I20sQ")
+"""The two parts of the header. The first ends with the checksum of all that follows it."""
+_CHECKED_FROM = _UNCHECKED_HEADER.size
+_TAG = struct.Struct(">I12x")
+assert _HEADER.size == _CHECKED_FROM + _CHECKED_HEADER.size == 54
 
 _ITEMS_MAX = 1 << 16
 _PARTS_MAX = 1 << 12
@@ -397,17 +398,14 @@ def encode(message: Message) -> bytes:
     number = _NUMBERS[type(message)]
     body = bytearray()
     _LAYOUTS[number].write(body, message)
-    sender = bytes.fromhex(message.sender)
-    frame = bytearray(
-        _HEADER.pack(MAGIC, LAYOUT_VERSION, number, 0, b"", len(body), sender, message.epoch) + body
-    )
-    struct.pack_into(">I", frame, 6, _checksum(frame, LAYOUT_VERSION, number, 0))
-    return bytes(frame)
+    checked = _CHECKED_HEADER.pack(len(body), bytes.fromhex(message.sender), message.epoch) + body
+    checksum = _checksum(checked, LAYOUT_VERSION, number, 0)
+    return _UNCHECKED_HEADER.pack(MAGIC, LAYOUT_VERSION, number, 0, checksum) + checked
 
 
-def _checksum(frame: bytes | bytearray, version: int, number: int, flags: int) -> int:
+def _checksum(checked: bytes | memoryview, version: int, number: int, flags: int) -> int:
     seed = flags << 16 | (version - _FIRST_COMPATIBLE_VERSION) << 8 | number
-    return zlib.crc32(memoryview(frame)[_CHECKED_FROM:], seed)
+    return zlib.crc32(checked, seed)
 
 
 def encoded_bytes(message: Message) -> int:
@@ -432,7 +430,7 @@ def decode(data: bytes) -> Message:
         raise MalformedFrame(f"bus version {version} is too old for a mixed cluster (see docs/upgrading.md)")
     if length != len(data) - _HEADER.size or epoch >= VERSION_MAX:
         raise MalformedFrame("wrong length or epoch")
-    if tag != struct.pack(">I12x", _checksum(data, version, number, flags)):
+    if tag != _TAG.pack(_checksum(memoryview(data)[_CHECKED_FROM:], version, number, flags)):
         raise MalformedFrame("wrong checksum")
     layout = _LAYOUTS.get(number)
     if layout is None or version > LAYOUT_VERSION or flags:

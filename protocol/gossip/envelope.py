@@ -52,6 +52,7 @@ A node that does not know a key id replies as follows, and the sender opens a li
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from hashlib import blake2s
 from typing import Final
 
@@ -79,6 +80,7 @@ _IDENTIFIED: Final = b"SNID"
 _IDENTITY_BYTES: Final = 12
 
 
+@lru_cache(maxsize=64)
 def identity_of(node_id: str) -> bytes:
     """Returns the name of a node in a handshake, or b"" for an empty id."""
     return blake2s(node_id.encode(), digest_size=_IDENTITY_BYTES).digest() if node_id else b""

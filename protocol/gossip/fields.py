@@ -11,6 +11,8 @@ import struct
 from collections.abc import Callable
 from dataclasses import fields, replace
 from enum import IntEnum
+from itertools import takewhile
+from operator import attrgetter
 from typing import Any, ClassVar
 
 from starling.protocol.gossip import slotset
@@ -80,6 +82,9 @@ class Field:
     write: Callable[[bytearray, Any], None]
     read: Callable[[Reader], Any]
     size: int | Callable[[Any], int]
+    form: str = ""
+    """The struct format of a plain number, which may be up to `maximum`."""
+    maximum: int = 0
 
     def size_of(self, value: Any) -> int:
         """Returns the encoded size of a value."""
@@ -99,7 +104,7 @@ def number(form: str, maximum: int) -> Field:
             raise MalformedFrame("number out of range")
         return value
 
-    return Field(write, read, packer.size)
+    return Field(write, read, packer.size, form, maximum)
 
 
 U8 = number("B", 0xFF)
@@ -270,7 +275,7 @@ def many(item: Field, maximum: int) -> Field:
         count = U32.read(reader)
         if count > maximum:
             raise MalformedFrame("too many items")
-        return tuple(item.read(reader) for _ in range(count))
+        return tuple([item.read(reader) for _ in range(count)]) if count else ()
 
     def size(values: tuple[Any, ...]) -> int:
         if isinstance(item.size, int):
@@ -360,13 +365,24 @@ class Layout:
         self.kind = kind
         self._required = required
         self._added = added or {}
-        self._defaults = [(each.name, each.default) for each in fields(kind) if each.name in self._added]
+        defaults = {each.name: each.default for each in fields(kind)} | (nested_defaults or {})
         self._nested = {
             name: (*name.split("."), default) for name, default in (nested_defaults or {}).items()
         }
-        self._defaults += (nested_defaults or {}).items()
         self._get: Callable[[Any, str], Any] = self._get_nested if self._nested else getattr
         self._required_size = layout_size(required)
+        # One struct handles the numbers that a layout starts with, which are most of a probe or an ack.
+        numbers = dict(takewhile(lambda item: item[1].form, required.items()))
+        self._number_names, self._maxima = tuple(numbers), tuple(each.maximum for each in numbers.values())
+        self._numbers = struct.Struct(">" + "".join(each.form for each in numbers.values()))
+        self._rest = tuple(required.items())[len(numbers) :]
+        self._get_numbers, self._get_added = self._getter(*numbers), self._getter(*self._added)
+        self._defaults = tuple(defaults[name] for name in self._added)
+
+    def _getter(self, *names: str) -> Callable[[Any], tuple[Any, ...]]:
+        if len(names) > 1 and self._nested.keys().isdisjoint(names):
+            return attrgetter(*names)
+        return lambda value: tuple([self._get(value, name) for name in names])
 
     def _get_nested(self, value: Any, name: str) -> Any:
         if name not in self._nested:
@@ -376,25 +392,37 @@ class Layout:
 
     def uses_added(self, value: Any) -> bool:
         """Returns whether an optional trailing field differs from its default, so they must be written."""
-        return bool(self._added) and any(
-            self._get(value, name) != default for name, default in self._defaults
-        )
+        return bool(self._added) and self._get_added(value) != self._defaults
 
     def write(self, out: bytearray, value: Any) -> None:
-        layout = self._required | self._added if self.uses_added(value) else self._required
-        for name, field in layout.items():
-            field.write(out, self._get(value, name))
+        if self._maxima:
+            out += self._numbers.pack(*self._get_numbers(value))
+        for name, field in self._rest:
+            field.write(out, getattr(value, name))
+        if self.uses_added(value):
+            for name, field in self._added.items():
+                field.write(out, self._get(value, name))
 
     def read_required(self, reader: Reader) -> dict[str, Any]:
-        return {name: field.read(reader) for name, field in self._required.items()}
+        values: dict[str, Any] = {}
+        if self._maxima:
+            numbers = self._numbers.unpack(reader.take(self._numbers.size))
+            for index, name in enumerate(self._number_names):
+                if numbers[index] > self._maxima[index]:
+                    raise MalformedFrame("number out of range")
+                values[name] = numbers[index]
+        for name, field in self._rest:
+            values[name] = field.read(reader)
+        return values
 
     def read(self, data: bytes) -> dict[str, Any]:
         """Decodes one message body or gossip item, which must be all of `data`, into its field values."""
         reader = Reader(data)
         values = self.read_required(reader)
         for name, field in self._added.items():
-            if not reader.is_at_end:
-                values[name] = field.read(reader)
+            if reader.is_at_end:
+                break
+            values[name] = field.read(reader)
         for name, (outer, inner, default) in self._nested.items():
             if (found := values.pop(name, default)) != default and values[outer] is not None:
                 values[outer] = replace(values[outer], **{inner: found})

@@ -260,7 +260,7 @@ class Bus:
         frame = encode(message)
         self.stats.kind_bytes_sent[message.kind] += len(frame)
         expected = identity_of(receiver) if self.keyring is not None else b""
-        only = b"" if isinstance(message, _FOR_ANY_NODE) else expected
+        only = b"" if not expected or isinstance(message, _FOR_ANY_NODE) else expected
         datagrams = None
         if len(frame) <= DATAGRAM_BYTES_MAX and not reliable:
             datagrams = self._port_towards(to.host)
@@ -296,10 +296,13 @@ class Bus:
         """Chooses the UDP socket for sending to a host. A socket bound to an address in one network may be
         unable to reach another network, or to receive responses from it.
         """
-        ports = {local: port for local, port in self._datagrams.items() if (":" in local) == (":" in host)}
-        if len(ports) > 1:
-            return ports.get(self._world.address_towards(host))
-        return next(iter(ports.values()), None)
+        found = None
+        for local, port in self._datagrams.items():
+            if (":" in local) == (":" in host):
+                if found is not None:
+                    return self._datagrams.get(self._world.address_towards(host))
+                found = port
+        return found
 
     def tick(self) -> None:
         """Closes idle links and stalled handshakes. Called about once a second."""
@@ -374,7 +377,7 @@ class Bus:
             else:
                 self.malformed(source, error)
         else:
-            self.received(source, message)
+            self.received(source, message, len(frame))
 
     def _decrypt(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
         """Decrypts a received UDP datagram and returns the encoded message in it. Returns None if it fails
@@ -413,8 +416,8 @@ class Bus:
         if datagrams is not None:
             self._send_datagram(datagrams, UNKNOWN_KEY + data[len(ENCRYPTED_DATAGRAM) : KEY_ID_END], source)
 
-    def received(self, source: Address, message: Message) -> None:
-        self.stats.kind_bytes_received[message.kind] += encoded_bytes(message)
+    def received(self, source: Address, message: Message, size_bytes: int = 0) -> None:
+        self.stats.kind_bytes_received[message.kind] += size_bytes or encoded_bytes(message)
         if isinstance(message, UnknownMessage):
             self.stats.frames_skipped += 1
         else:

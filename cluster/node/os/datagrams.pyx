@@ -59,13 +59,16 @@ cdef iovec[BATCH] vectors
 cdef mmsghdr[BATCH] messages
 
 
+# The property `socket.family` would build an enum member in interpreted code.
+cdef object family_of = socket.SocketType.family.__get__
+
 cpdef list receive(object sock, int count):
     cdef list found = []
     cdef int received = BATCH, index
     cdef char[INET_ADDRSTRLEN] text
     cdef unsigned int address = 0
     cdef str host = "0.0.0.0"
-    if not HAS_RECVMMSG or sock.family != socket.AF_INET:
+    if not HAS_RECVMMSG or family_of(sock) != AF_INET:
         return receive_one_by_one(sock, count)
     while len(found) < count and received == BATCH:
         for index in range(BATCH):

@@ -15,7 +15,7 @@ import socket
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 LOOKUPS_MAX = 128
@@ -138,6 +138,7 @@ class Resolver:
             self._loop.call_soon(done, found)
 
 
+@lru_cache(maxsize=64)
 def _literal(host: str) -> Addresses:
     """Returns the address if `host` is an IP address, otherwise ()."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET

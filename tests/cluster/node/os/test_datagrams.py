@@ -49,6 +49,8 @@ def test_an_icmp_error_does_not_stop_receiving() -> None:
 
 
 def test_a_persistent_error_does_not_loop_forever() -> None:
-    one = Mock(family=socket.AF_INET6)
-    one.recvfrom.side_effect = [OSError()] * 10
-    assert receive(one, 10) == []
+    class Failing(socket.socket):
+        recvfrom = Mock(side_effect=[OSError()] * 10)
+
+    with Failing(socket.AF_UNIX, socket.SOCK_DGRAM) as one:
+        assert receive(one, 10) == []
