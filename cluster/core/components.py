@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+
 from starling.cluster.core import nodes_format
 from starling.cluster.core.admin_commands import (
     Reset,
@@ -55,7 +57,18 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state.state import State
+from starling.cluster.core.steady import Steady
 from starling.protocol.gossip import messages as bus
+
+_NEVER_MS = 1 << 80
+
+
+def _earliest_ms(deadlines: Iterable[Callable[[], int | None]], earliest_ms: int = _NEVER_MS) -> int:
+    for deadline_ms in deadlines:
+        due_ms = deadline_ms()
+        if due_ms is not None and due_ms < earliest_ms:
+            earliest_ms = due_ms
+    return earliest_ms
 
 
 class Components:
@@ -222,6 +235,7 @@ class Components:
         )  # fmt: skip
         self.shared = self.autopilot.shared
         self.health = Health(env, members, voters, slot_map, local_copy, management, state.identity)
+        self.steady = Steady(members, voters, slot_map, state.epochs, state.local_copy, state.identity)
         self.publishing = Publishing(env, outbox, members, self.stats)
 
     def _build_identity(self) -> None:
@@ -266,8 +280,14 @@ class Components:
         )
         self._ticks = (*(each.tick for each in timed_components), self.roles.leave_replica_chain)
         updated_components = (self.health, self.grants, self.atomic, self.autopilot, self.shared)
-        self._deadlines = tuple(
-            each.deadline_ms for each in (self.id_check, *timed_components, *updated_components)
+        probing = (self.prober, self.suspicion, self.read_lease, self.in_sync, self.capabilities)
+        periodic = (self.discovery, self.autopilot)
+        self._probe_deadlines = tuple(each.deadline_ms for each in probing)
+        self._periodic_deadlines = tuple(each.deadline_ms for each in periodic)
+        self._other_deadlines = tuple(
+            each.deadline_ms
+            for each in (self.id_check, *timed_components, *updated_components)
+            if each not in (*probing, *periodic)
         )
 
     def tick(self) -> None:
@@ -277,11 +297,19 @@ class Components:
         ):
             tick()
 
-    def deadlines_ms(self) -> list[int]:
-        deadlines = self._deadlines
+    def deadline_ms(self) -> tuple[int, int]:
+        """Returns when tick() is due, and until when this node is steady (steady.py), or 0."""
         if self.id_check.pauses_timers:
             deadlines = self.id_check.deadline_ms, self.capabilities.deadline_ms, self.discovery.deadline_ms
-        return [due_ms for deadline_ms in deadlines if (due_ms := deadline_ms()) is not None]
+            return _earliest_ms(deadlines), 0
+        other_ms = _earliest_ms(self._other_deadlines)
+        due_ms = _earliest_ms(self._periodic_deadlines, other_ms)
+        is_steady = other_ms == _NEVER_MS and self.steady.is_healthy() and not self.autopilot.has_step
+        return self.probe_deadline_ms(due_ms), due_ms if is_steady else 0
+
+    def probe_deadline_ms(self, latest_ms: int) -> int:
+        """Returns the first of the deadlines that a routine probe or ack can move, or `latest_ms`."""
+        return _earliest_ms(self._probe_deadlines, latest_ms)
 
     def update(self) -> None:
         """Lets the components react to the input that has just been handled."""

@@ -30,6 +30,7 @@ from starling.cluster.core.membership.probe import stall_ms
 from starling.cluster.core.message_dispatch import MessageDispatch
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.queries import Queries
+from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.routing import Router
 from starling.cluster.core.state.environment import Environment
@@ -137,6 +138,8 @@ class Core:
         self.inputs = Count()
         """Counts the messages, commands and timer ticks handled. The cluster view changes only with one."""
         self._deadline_ms: int | None = None
+        self._steady_until_ms = 0
+        """While this node is steady (steady.py), the first deadline that does not depend on probes."""
         self.stalls_at_ms = state.env.now_ms + state.env.settings.node_timeout_ms
 
     # Inputs
@@ -145,10 +148,15 @@ class Core:
         """Handles a cluster bus message. From a node that is not a member, only the messages of discovery
         and of the CLUSTER MEET handshake are accepted.
         """
-        self._begin(now_ms)
+        steady_until_ms = self._begin(now_ms)
+        is_routine = now_ms < steady_until_ms and self._components.steady.is_routine(source, message)
         self.messages_received[message.kind] = self.messages_received.get(message.kind, 0) + 1
         self._messages.receive(source, message)
-        self._settle()
+        if is_routine:
+            self._steady_until_ms = steady_until_ms
+            self.outbox.end_input(self._render)
+        else:
+            self._settle()
 
     def execute(self, now_ms: int, command: AdminCommand) -> str:
         """Runs a subcommand or report, and returns "OK" or BUMPEPOCH's reply. Raises CommandRefused."""
@@ -158,9 +166,15 @@ class Core:
         finally:
             self._settle()
 
-    def tick(self, now_ms: int) -> None:
-        """Runs all timers that are due, such as those for probes, gossip retransmissions and elections."""
-        self._begin(now_ms)
+    def tick(self, now_ms: int, status: ReplicationStatus | None = None) -> None:
+        """Runs all timers that are due, such as those for probes, gossip retransmissions and elections. The
+        `status` is applied first, because candidates are ranked by it.
+        """
+        steady_until_ms = self._begin(now_ms)
+        if status is not None:
+            self._commands.execute(status)
+            if now_ms >= steady_until_ms:
+                self._settle()
         self._components.tick()
         self._settle()
 
@@ -179,9 +193,11 @@ class Core:
 
     def take_effects(self) -> list[Effect]:
         """Removes and returns the pending effects, which the server must carry out in order."""
-        due_ms = self._components.publishing.flush(self.published_after)
-        if due_ms is not None and self._deadline_ms is not None:
-            self._deadline_ms = min(self._deadline_ms, due_ms)
+        due_ms = self._components.publishing.flush(self.published_after) if self.unsent_publications else None
+        if due_ms is not None:
+            self._steady_until_ms = 0
+            if self._deadline_ms is not None:
+                self._deadline_ms = min(self._deadline_ms, due_ms)
         return self.outbox.take()
 
     def settings_changed(self, now_ms: int) -> None:
@@ -202,9 +218,9 @@ class Core:
 
     # Before and after each input
 
-    def _begin(self, now_ms: int) -> None:
+    def _begin(self, now_ms: int) -> int:
         """Advances the clock before a message, command or timer is handled, and checks whether this node
-        stalled.
+        stalled. Returns until when it would have been steady without this input.
 
         After a short stall probes get a little longer. After one longer than the node timeout, a primary
         stops serving until a majority confirms that it was not replaced.
@@ -215,7 +231,7 @@ class Core:
         self.outbox.answer_by_link(by_link=False)
         timeout_ms = self.settings.node_timeout_ms
         self._components.round_trip.woke(now_ms, late_ms)
-        if late_ms > stall_ms(timeout_ms):
+        if late_ms > 0 and late_ms > stall_ms(timeout_ms):
             self._components.prober.stalled(late_ms)
         if late_ms > timeout_ms or (late_ms > 0 and self._components.candidate.may_be_overtaken(late_ms)):
             self.outbox.trace(
@@ -225,7 +241,9 @@ class Core:
             self._components.prober.probe_all(self.voters.peers)
             self._components.anti_entropy.was_away()
             self.shared.catch_up.was_away()
-        self._deadline_ms = None
+            self._steady_until_ms = 0
+        steady_until_ms, self._steady_until_ms, self._deadline_ms = self._steady_until_ms, 0, None
+        return steady_until_ms
 
     def _settle(self) -> None:
         """Ends an event: updates the cluster state, sends queued gossip and saves nodes.conf if due."""
@@ -235,10 +253,11 @@ class Core:
         self.outbox.end_input(self._render)
 
     def _next_deadline_ms(self) -> int:
-        deadlines = self._components.deadlines_ms()
-        if self.outbox.save_due_ms is not None:
-            deadlines.append(self.outbox.save_due_ms)
-        return min(deadlines)
+        if self._steady_until_ms:
+            due_ms = self._components.probe_deadline_ms(self._steady_until_ms)
+        else:
+            due_ms, self._steady_until_ms = self._components.deadline_ms()
+        return due_ms if self.outbox.save_due_ms is None else min(due_ms, self.outbox.save_due_ms)
 
     # Queries
 
@@ -314,8 +333,10 @@ class Core:
     @property
     def has_in_sync_record(self) -> bool:
         """Whether this primary has a stored list of in-sync replicas, which alone may replace it."""
+        if self.me.is_replica or not self.votes.records:
+            return False
         record = self._components.records.about(self.me)
-        return not self.me.is_replica and record is not None and bool(record.members)
+        return record is not None and bool(record.members)
 
     @property
     def failover_obstacle(self) -> Obstacle | None:

@@ -17,6 +17,8 @@ from starling.protocol.gossip.discovery import Removed
 from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 
+_ID_MESSAGES = IdCheck, IdStatus, IdInUse
+
 
 @dataclass(eq=False, repr=False)
 class MessageDispatch:
@@ -30,11 +32,12 @@ class MessageDispatch:
     _to: Components
 
     def receive(self, source: Address, message: bus.Message) -> None:
-        if not self._identity.is_held and needs_id(message) and not isinstance(message, Removed):
+        is_held = self._identity.is_held
+        if not is_held and needs_id(message) and not isinstance(message, Removed):
             self._outbox.note_contact(address_of(source, message))
         elif self._to.discovery.receive(source, message):
             pass
-        elif not self._identity.is_held or isinstance(message, IdCheck | IdStatus | IdInUse):
+        elif not is_held or type(message) in _ID_MESSAGES:
             self._receive_id_check(source, message)
         elif isinstance(message, bus.Meet):
             self._to.membership.receive_meet(source, message)

@@ -202,7 +202,7 @@ class Peer:
 
     def stale(self) -> bool:
         """Returns whether the member claims slots that it does not own in our view."""
-        return self.claims | self.owned != self.owned
+        return self.claims != self.owned and self.claims | self.owned != self.owned
 
     def digest(self) -> int:
         """Returns a 64-bit hash of what we know about this member: the versions of its address and slots, and

@@ -314,6 +314,10 @@ class Autopilot:
         return self._log.failed
 
     @property
+    def has_step(self) -> bool:
+        return self._participant.has_step
+
+    @property
     def leaving_replica(self) -> str:
         """The id of the replica that this primary must keep out of its in-sync set, or ""."""
         return self._participant.leaving_replica

@@ -57,6 +57,10 @@ class Participant:
         return self._result
 
     @property
+    def has_step(self) -> bool:
+        return self._step is not None
+
+    @property
     def leaving_replica(self) -> str:
         """The id of the replica that this primary has been asked to do without, or ""."""
         step = self._step

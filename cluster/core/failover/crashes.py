@@ -105,8 +105,11 @@ class Crashes:
                 check.due_ms = check.since_ms + min(ANSWER_MAX_MS, self._round_trip.timeout_ms(1))
 
     def deadline_ms(self) -> int | None:
+        suspect = self._lost_primary()
+        if suspect is None and not self._checks:
+            return None
         due = [check.due_ms for check in self._checks.values() if check.due_ms is not None]
-        if (suspect := self._lost_primary()) is not None:
+        if suspect is not None:
             due.append(self._next_ms if suspect is self._suspect else 0)
         return max(self._env.now_ms, min(due)) if due else None
 

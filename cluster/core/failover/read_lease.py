@@ -172,7 +172,7 @@ class ReadLease:
 
     def ends_ms(self) -> int:
         """Returns the time until which this primary may serve reads."""
-        is_sole_voter = self._voters.quorum <= self._voters.include_me and not self._voters.are_changing
+        is_sole_voter = self._voters.ids == (self._me.node_id,) and not self._voters.are_changing
         return self._env.now_ms + self._settings.node_timeout_ms if is_sole_voter else self._ends_ms
 
     def _update(self) -> None:

@@ -49,7 +49,7 @@ class RestoredReplica:
 
     def deadline_ms(self) -> int | None:
         primary = self._members.my_primary()
-        if primary is None:
+        if primary is None or (self._local_copy.restored_ms is None and not primary.failed):
             return None
         ends = (
             grace_ends_ms(self._env, self._local_copy),

@@ -33,6 +33,7 @@ import heapq
 import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.gossip.round_trip import RoundTrip
@@ -232,7 +233,8 @@ class Prober:
         """
         trip_ms = self._round_trip.timeout_ms(1)
         slow_ms = max(RETRY_MIN_MS, self._settings.node_timeout_ms // 4, trip_ms)
-        if tries > self._tries_max() or not indirect:
+        tries_max = self._tries_max()
+        if tries > tries_max or not indirect:
             waited_ms = self._env.now_ms - peer.ping_sent_ms
             is_ending = waited_ms + slow_ms >= self._settings.node_timeout_ms and not peer.failing
             if is_ending and len(self._waiting) <= SAMPLE:
@@ -240,12 +242,12 @@ class Prober:
             return slow_ms
         fast_ms = RETRY_TRIPS * trip_ms
         if peer.owned or self._me.owned:
-            fast_ms = min(fast_ms, SILENT_MS // self._tries_max())
+            fast_ms = min(fast_ms, SILENT_MS // tries_max)
         return min(slow_ms, max(RETRY_MIN_MS, fast_ms, trip_ms))
 
     def _tries_max(self) -> int:
         """Returns the number of unanswered probes after which this node gossips a suspicion."""
-        return 2 + round(math.log10(len(self._members.ids)) / 2)
+        return _tries_among(len(self._members.ids))
 
     def _next_members(self) -> list[Peer]:
         members = self._members.others
@@ -543,6 +545,11 @@ class Prober:
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
             self.indirect_ids.add(peer.node_id)
+
+
+@lru_cache(maxsize=8)
+def _tries_among(members: int) -> int:
+    return 2 + round(math.log10(members) / 2)
 
 
 def period_ms(node_timeout_ms: int) -> int:

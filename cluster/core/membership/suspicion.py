@@ -111,13 +111,11 @@ class Suspicion:
 
     def deadline_ms(self) -> int | None:
         settings = self._settings
-        waits = [
-            wait
-            for wait in (self._prober.silent_ms(settings.node_timeout_ms), self._next_ms)
-            if wait is not None
-        ]
-        waits += [peer.failed_since_ms + settings.takeover_ms for peer in self._returning.values()]
-        return min(waits, default=None)
+        due_ms = self._prober.silent_ms(settings.node_timeout_ms)
+        if self._next_ms is None and not self._returning:
+            return due_ms
+        waits = [peer.failed_since_ms + settings.takeover_ms for peer in self._returning.values()]
+        return min(each for each in (due_ms, self._next_ms, *waits) if each is not None)
 
     def tick(self) -> None:
         now_ms = self._env.now_ms

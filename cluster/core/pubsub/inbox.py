@@ -117,7 +117,7 @@ class Inbox:
         )
 
     def deadline_ms(self) -> int | None:
-        return min((stream.wait_ends_ms for stream in self._waiting.values()), default=None)
+        return min(stream.wait_ends_ms for stream in self._waiting.values()) if self._waiting else None
 
     def tick(self) -> None:
         now_ms = self._env.now_ms

@@ -109,8 +109,10 @@ class GrantedVotes:
         that dies during another's re-election could never be replaced.
         """
         node_id = primary.node_id
-        votes = (vote for each, vote in self._votes.get(node_id, {}).items() if each != node_id)
-        return _latest(votes, self._permanent_against.get(node_id, 0)) > primary.config_epoch
+        for each, vote in self._votes.get(node_id, {}).items():
+            if each != node_id and vote.epoch > primary.config_epoch:
+                return True
+        return self._permanent_against.get(node_id, 0) > primary.config_epoch
 
     def last_epoch_for_slots(self, slots: int) -> int:
         votes = (vote for each in self._votes.values() for vote in each.values())

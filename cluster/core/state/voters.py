@@ -120,6 +120,8 @@ class Voters:
             return members.failing_primaries
         if self._known_for is not members.ids:
             self._known_for, self._unknown = members.ids, {*self.ids}.difference(members.ids)
+        if not members.failing:
+            return self._unknown
         return self._unknown.union(each for each in members.failing if each in self)
 
     @property
@@ -176,7 +178,7 @@ class Voters:
         return len(self.ids) // 2 + 1
 
     def can_reach_majority(self) -> bool:
-        return len(self.ids) - len(self.failing_ids) >= self.quorum
+        return 2 * len(self.failing_ids) < len(self.ids)
 
     def is_majority(self, answers: Mapping[str, Iterable[str]]) -> bool:
         """Returns whether a majority has answered. `answers` has the primaries that each voted to replace."""

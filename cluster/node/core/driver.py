@@ -284,9 +284,7 @@ class CoreDriver:
         now_ms = self._world.now_ms()
         self._core.outbox.note_save_time(max(self._files.writer.last_ms, self._files.writer.pending_ms))
         try:
-            # The core ranks election candidates by replication status, so refresh it first.
-            self._core.execute(now_ms, self._host.replication_status())
-            self._core.tick(now_ms)
+            self._core.tick(now_ms, self._host.replication_status())
         except Exception as error:
             # The work that failed is still due, so retrying at the core's next deadline would be a busy loop.
             self._resumes_ms = now_ms + RETRY_MS

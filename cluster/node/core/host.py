@@ -119,7 +119,9 @@ class NodeCoreHost:
             offset = divergence.good_offset
         elif replication.data.state <= DataState.DAMAGED:
             offset = 0  # No other replica may wait for this one to be elected.
-        ready = (each for each in primary_side.replicas if each.is_online or stuck.needs_no_sync(each))
+        ready = [
+            each.node_id for each in primary_side.replicas if each.is_online or stuck.needs_no_sync(each)
+        ]
         fsynced = self._aof.synced_position()
         return ReplicationStatus(
             offset=offset,
@@ -130,7 +132,7 @@ class NodeCoreHost:
             primary_is_comparing=replica_side.link.is_comparing,
             has_keys=bool(self._server.stored_count()),
             health=self._server.health,
-            online_replicas=tuple(each.node_id for each in ready),
+            online_replicas=tuple(ready),
             sync_failed=bool(replica_side.link.error) and not replica_side.link.is_comparing,
             fsynced=fsynced if fsynced.id else None,
             awaits_acks=self._write_acks.holds_writes(),

@@ -230,8 +230,8 @@ class AtomicMigrations:
                 table.send(peer, migration_id, reply.slots, MigrationReport.NO_RECORD)
 
     def deadline_ms(self) -> int | None:
-        due = [each for each in (self._due_ms, self.grants.deadline_ms()) if each is not None]
-        return min(due, default=None)
+        due_ms, grant_ms = self._due_ms, self.grants.deadline_ms()
+        return grant_ms if due_ms is None or (grant_ms is not None and grant_ms < due_ms) else due_ms
 
     def update(self) -> None:
         """Advances all migrations after every event, and notifies the server of changes."""

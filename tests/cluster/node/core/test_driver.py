@@ -60,8 +60,8 @@ class Script:
         self.events.append(command)
         return "OK"
 
-    def tick(self, now_ms: int) -> None:
-        self.events.append("tick")
+    def tick(self, now_ms: int, status: object) -> None:
+        self.events.extend((status, "tick"))
         if self._ticks:
             self._effects = self._ticks.pop(0)
 
@@ -173,13 +173,13 @@ def test_resolved_addresses_are_passed_to_the_core() -> None:
 
 def test_a_settled_core_is_not_polled_for_effects() -> None:
     script = Script([Trace("notice", "hello")])
-    script.tick(0)
+    script.tick(0, "status")
     script.is_settled = True
     script.driver.settle()
-    assert script.events == ["tick"]
+    assert script.events == ["status", "tick"]
     script.is_settled = False
     script.driver.settle()
-    assert script.events == ["tick", ("notice", "hello")]
+    assert script.events == ["status", "tick", ("notice", "hello")]
 
 
 def test_during_a_slow_command_only_the_failure_detector_runs() -> None:

@@ -1,0 +1,43 @@
+"""Tests that the shortcut for routine probes and acks saves work, and changes no decision."""
+
+from dataclasses import replace
+
+import pytest
+
+from starling.cluster.core.components import Components
+from starling.cluster.core.steady import Steady
+from starling.protocol.gossip.messages import Ack
+from tests.cluster.core.recorded import formed
+
+
+def messages_during_faults(write_acks):
+    cluster = formed(3, 1, loss=0.02)
+    for name in cluster.nodes:
+        cluster.configure(name, "write_acks", write_acks)
+    for fault, name in (
+        (cluster.kill, "n1"), (cluster.restart, "n1"), (cluster.stop, "n2"), (cluster.resume, "n2"),
+    ):  # fmt: skip
+        cluster.run(4000)
+        fault(name)
+    cluster.run(4000)
+    return cluster.sent
+
+
+@pytest.mark.parametrize("write_acks", [0, 1])
+def test_the_same_messages_are_sent_without_the_shortcut(monkeypatch, write_acks):
+    sent = messages_during_faults(write_acks)
+    monkeypatch.setattr(Steady, "is_healthy", lambda _: False)
+    assert messages_during_faults(write_acks) == sent
+
+
+NEWS = {"epoch": 99, "view": 1, "accused": 1, "stale": True, "health": 1, "priority": 7, "link_down": True}
+
+
+@pytest.mark.parametrize("field", [None, *NEWS])
+def test_only_an_ack_with_news_reaches_all_components(monkeypatch, field):
+    cluster, updated = formed(3, run_ms=5000), []
+    _, source, target, ack = next(each for each in reversed(cluster.sent) if isinstance(each[3], Ack))
+    monkeypatch.setattr(Components, "update", lambda components: updated.append(components))
+    message = replace(ack, **{field: NEWS[field]}) if field else ack
+    cluster.core(target).receive(cluster.now_ms, cluster.nodes[source].address, message)
+    assert bool(updated) == bool(field)
