@@ -52,7 +52,7 @@ class AutopilotHost:
         self._shutdown = shutdown
         self._meter = UsageMeter(world, server, core, persistence.rdb, migrations, background)
         self._mover = Mover(world, server, core, migrations, background, self._meter)
-        self._status = NodeStatus()
+        self._status: tuple[object, ...] = (NodeStatus().usage, set(), False, False)
         self._request_ids = count(1)
         self._waiting: dict[int, Callable[[str, int], None]] = {}
 
@@ -92,19 +92,12 @@ class AutopilotHost:
         self._mover.tick()
         if not core.management.is_managed:
             return
-        self._meter.tick()
-        now_ms = self._world.now_ms()
-        synced = (
-            replica.node_id
-            for replica in self._server.primary_side.replicas
-            if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S
-        )
-        status = NodeStatus(
-            self._meter.usage(),
-            tuple(sorted(set(synced))),
-            is_migrating=self._migrations.is_migrating,
-            is_stopping=self._shutdown.is_waiting,
-        )
-        if status != self._status:
-            self._status = status
-            core.execute(self._world.now_ms(), status)
+        usage, now_ms = self._meter.tick(), self._world.now_ms()
+        synced = set()
+        for replica in self._server.primary_side.replicas:
+            if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S:
+                synced.add(replica.node_id)
+        is_migrating, is_stopping = self._migrations.is_migrating, self._shutdown.is_waiting
+        if (status := (usage, synced, is_migrating, is_stopping)) != self._status:
+            self._status, ids = status, tuple(sorted(synced))
+            core.execute(now_ms, NodeStatus(usage, ids, is_migrating=is_migrating, is_stopping=is_stopping))

@@ -71,6 +71,8 @@ class Mover:
             run.error = run.error or CANCELED
 
     def tick(self) -> None:
+        if not self._runs:
+            return
         for number, run in list(self._runs.items()):
             task = run.task
             if task is not None and task.is_running and run.error:

@@ -36,6 +36,8 @@ SWEEP_PAUSE_FACTOR = 10
 """The pause after a sweep is this many times as long as the sweep. Background jobs get a quarter of the time,
 so sweeps take at most 2.3% of it.
 """
+QUIET_MS = 3 * INTERVAL_MS
+"""Once the data has been the same for so long, the meter checks its timers only once per INTERVAL_MS."""
 UNCHANGED_MS = 60_000
 """How long `used_memory` and hashes with field TTLs are assumed to stay the same without a write."""
 EXACT_KEYS_MAX = 2000
@@ -97,6 +99,9 @@ class UsageMeter:
         self._drift_bytes = 0
         self._keys = 0
         """The number of keys at the last tick."""
+        self._usage = Usage()
+        self._inputs: tuple[object, ...] = ()
+        self._changed_ms = self._updated_ms = 0
 
     def usage(self) -> Usage:
         self._follow_changes()
@@ -136,8 +141,21 @@ class UsageMeter:
         self._needed = size_bytes, self._world.now_ms()
         self._summarize()
 
-    def tick(self) -> None:
-        now_ms = self._world.now_ms()
+    def tick(self) -> Usage:
+        """Runs the measurements that are due, and returns the result."""
+        now_ms, options = self._world.now_ms(), self._server.options
+        inputs = (
+            self._server.dirty, self._key_count(), self._core.me.owned, self._weights, self._needed,
+            self._is_sweeping, options.cluster_balance, options.maxmemory, options.maxmemory_policy,
+        )  # fmt: skip
+        if inputs != self._inputs or options.cluster_balance == "load":
+            self._inputs, self._changed_ms = inputs, now_ms
+        if now_ms < self._changed_ms + QUIET_MS or now_ms >= self._updated_ms + INTERVAL_MS:
+            self._update(now_ms)
+            self._usage, self._updated_ms = self.usage(), now_ms
+        return self._usage
+
+    def _update(self, now_ms: int) -> None:
         self._follow_changes()
         settle_ms = self._server.options.cluster_settle_ms
         rested_ms = now_ms - max(REST_SETTLES * settle_ms, INTERVAL_MS)
