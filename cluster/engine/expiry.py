@@ -6,7 +6,6 @@ from functools import partial
 
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.server import Server
-from starling.cluster.store.keyspace import Keyspace
 
 HDEL_FIELDS_MAX = 1024
 """A replica parses a command that spans many socket reads far more slowly than short ones."""
@@ -14,13 +13,18 @@ HDEL_FIELDS_MAX = 1024
 
 def has_expired(server: Server) -> bool:
     """Returns whether expire_batch() may have anything to delete."""
-    return any(map(Keyspace.has_expired, filter(Keyspace.may_have_keys, server.databases)))
+    for database in server.databases:  # noqa: SIM110 - a generator is slow
+        if database.may_have_keys() and database.has_expired():
+            return True
+    return False
 
 
 def expire_batch(server: Server, propagation: Propagation, budget: int) -> int:
     """Deletes up to `budget` expired keys per database, and some hash fields. Returns the number of keys."""
     deleted = 0
-    for database in filter(Keyspace.may_have_keys, server.databases):
+    for database in server.databases:
+        if not database.may_have_keys():
+            continue
         deleted += database.expire_some(budget)
         database.expire_fields(budget)
         if server.replication.primary is not None:

@@ -331,10 +331,12 @@ class ServerNode:
     def _data_steps(self) -> Iterator[Step]:
         yield "keyspace", self.engine.tick
         yield "replication", self.replicas.tick
-        yield "write acks", lambda: self.write_acks.tick(self.world.now_ms())
-        yield "key transfers", self.transfers.tick
-        yield "open slots", self.replication_advanced
+        yield "write acks", self._tick_write_acks
+        if self.transfers.running:
+            yield "key transfers", self.transfers.tick
         if self.cluster is not None:
+            if self.cluster.open_slots.needs_check or self.cluster.migrations.awaits_acks:
+                yield "open slots", self.replication_advanced
             yield "slot migrations", self.cluster.migrations.tick
             yield "autopilot", self.cluster.autopilot.tick
             yield "shared state", self.cluster.shared.tick
@@ -357,6 +359,9 @@ class ServerNode:
             # raised an exception, no other would follow, so flush here after any error.
             self._errors_seen = self.errors.count
             yield "replication stream", self.replicas.flush
+
+    def _tick_write_acks(self) -> None:
+        self.write_acks.tick(self.world.now_ms())
 
     # Role changes
 

@@ -49,7 +49,6 @@ class RecordingHost(QuietHost):
         self.shutdowns: list[tuple[bool | None, bool, bool, bool]] = []
         self.refuses = ""
         self.rss_bytes = 10 << 20
-        self.last_save = "ok"
 
     def log(self, level: str, text: str) -> None:
         self.logged.append(f"{level}: {text}")
@@ -142,9 +141,7 @@ class RecordingHost(QuietHost):
 
     def info_fields(self, section: str) -> dict[str, str | int]:
         return (
-            {"rdb_last_save_time": 1234, "rdb_last_bgsave_status": self.last_save}
-            if section == "persistence"
-            else {}
+            {"rdb_last_save_time": 1234, "rdb_last_bgsave_status": "ok"} if section == "persistence" else {}
         )
 
 

@@ -68,7 +68,7 @@ class HealthCheck:
 
     def _diagnose(self) -> tuple[NodeHealth, str]:
         files, server = self.persistence, self.server
-        if self.stuck_scripts.is_stuck:
+        if server.scripting.running is not None and self.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
         if server.replication.data.state is DataState.TORN:
             return NodeHealth.SCRIPT_STUCK, "its data has the partial writes of a script until a full sync"
@@ -85,15 +85,16 @@ class HealthCheck:
     def _stall(self) -> str:
         """Describes the work that has waited too long for the disk, or returns ""."""
         files, timeout_ms = self.persistence, self.server.options.cluster_node_timeout
-        if files.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
+        if files.aof.syncs_pending and files.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
             return "an fsync of the AOF does not return"
         # Elections and slot moves wait for a primary's durable changes.
-        core = self.server.core
-        is_awaited = core is not None and not core.outbox.is_durable and core.slot_map.can_be_failed_over()
         pending_ms = self.driver.save_pending_ms if self.driver is not None else 0
-        if pending_ms > (timeout_ms if is_awaited else 2 * max(FSYNC_STALL_MIN_MS, timeout_ms)):
-            return "an fsync of the cluster config file does not return"
-        silent_ms = files.aof_rewriter.installing_ms or files.rdb.children.silent_ms
-        if files.rdb.is_busy and silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
-            return "a BGSAVE or AOF rewrite makes no progress"
+        if pending_ms > timeout_ms and (core := self.server.core) is not None:
+            is_awaited = not core.outbox.is_durable and core.slot_map.can_be_failed_over()
+            if is_awaited or pending_ms > 2 * max(FSYNC_STALL_MIN_MS, timeout_ms):
+                return "an fsync of the cluster config file does not return"
+        if files.rdb.is_busy:
+            silent_ms = files.aof_rewriter.installing_ms or files.rdb.children.silent_ms
+            if silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
+                return "a BGSAVE or AOF rewrite makes no progress"
         return ""

@@ -147,7 +147,11 @@ class ImportSaver:
     def update(self) -> None:
         """Starts the saves and fsyncs that are due. Called by the cron, and when one has ended."""
         self._is_awake = False
-        state, now_ms = self._state, self._world.now_ms()
+        state = self._state
+        has_requests = self._unsaved or self._unconfirmed or state.unsaved_request
+        if not (has_requests or state.has_new_imports or self._aof_bytes):
+            return
+        now_ms = self._world.now_ms()
         self._unsaved = [each for each in self._unsaved if not self._is_on_disk(each)]
         if state.has_new_imports and not self._unsaved and now_ms >= self._next_ms and self._may_request():
             self.request()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
@@ -26,26 +25,29 @@ class Cron:
         self._server = server
         self._steps = steps
         self._is_stopped = False
-        self.lag_ms = self.lag_max_ms = 0
+        self._due_ms = self.lag_ms = self.lag_max_ms = 0
 
     def schedule(self) -> None:
-        due_ms = self._world.now_ms() + _TICK_MS
-        self._world.call_at(due_ms, lambda: self._tick(due_ms))
+        self._due_ms = self._world.now_ms() + _TICK_MS
+        self._world.call_at(self._due_ms, self._tick)
 
     def stop(self) -> None:
         self._is_stopped = True
 
-    def _tick(self, due_ms: int) -> None:
+    def _tick(self) -> None:
         if self._is_stopped:
             return
-        self.lag_ms = self._world.now_ms() - due_ms
+        self.lag_ms = self._world.now_ms() - self._due_ms
         self.lag_max_ms = max(self.lag_max_ms, self.lag_ms)
         # Schedule the next tick first, so that a failure below cannot stop the cron.
         self.schedule()
         server, began_ns = self._server, self._world.stopwatch_ns()
         for name, step in self._steps():
             if not self._is_stopped:
-                run_guarded(self._world, f"cron ({name})", step)
+                try:
+                    step()
+                except Exception as error:
+                    self._world.report_error(f"cron ({name})", error)
         spent_ns = self._world.stopwatch_ns() - began_ns
         server.statistics.loop.cron_ns += spent_ns
         if server.loading or server.scripting.is_suspended:

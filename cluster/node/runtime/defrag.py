@@ -60,7 +60,8 @@ class ActiveDefrag:
         """Starts, resumes or cancels a pass, and adjusts its effort."""
         options = self._server.options
         if not options.activedefrag:
-            self.stop()
+            if self._effort or self._is_closing or self._steps is not None:
+                self.stop()
             self._rest_until_ms, self._last_growth = 0, None
         elif self._world.relocator is None:
             self._warn()

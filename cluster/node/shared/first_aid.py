@@ -56,6 +56,8 @@ class FirstAid:
             self._submitter.submit(None, partial(_plan_storing, core), lambda _reply: None)
 
     def tick(self) -> None:
+        if not (self._spreading or self._submitter.queue):
+            return
         now_ms, shared = self._world.now_ms(), self._core.shared
         if self._spreading:
             self._answer()

@@ -150,9 +150,9 @@ class JoinPasswords:
         return is_early or has_sign or core.shared.catch_up.needed is not None
 
     def tick(self) -> None:
-        if self._core.shared.is_current:
+        if self._stale_since_ms is not None and self._core.shared.is_current:
             self._stale_since_ms = None
-        is_exposed = self._is_bus_open and not self._server.users.default.is_open
+        is_exposed = not self._server.users.default.is_open and self._is_bus_open
         if is_exposed and not self._has_warned:
             self._log("warning", _OPEN_BUS)
         self._has_warned = is_exposed

@@ -216,14 +216,14 @@ def test_oom_rejects_commands_that_add_data(harness: EngineHarness) -> None:
 
 
 def test_a_failed_snapshot_stops_writes_until_one_succeeds(harness: EngineHarness) -> None:
-    harness.host.last_save = "err"
+    harness.server.save_failed = True
     harness.engine.tick()
     for argv in (("SET", "k", "v"), ("PING",)):
         assert harness.client.raw(*argv).startswith(
             b"-MISCONF Redis is configured to save RDB snapshots, but"
         )
     assert harness.call("GET", "k") is None
-    harness.host.last_save = "ok"
+    harness.server.save_failed = False
     harness.engine.tick()
     assert harness.call("SET", "k", "v") == OK
 

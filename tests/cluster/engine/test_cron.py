@@ -68,3 +68,19 @@ def test_tables_of_client_state_shrink_after_a_peak(table, adds, removes):
     raw.send(removes.replace(b"%b", names) + b"\r\n", wait_ms=1000)
     assert len(largest) == 1
     assert getsizeof(largest) < 1000
+
+
+def test_without_commands_the_next_tick_notices_the_memory_limit() -> None:
+    single = SingleNode()
+    single.simulation.run_for(1250)
+    single.node.options.maxmemory = 1
+    single.simulation.run_for(100)
+    assert single.node.server.near_limit
+
+
+def test_without_commands_the_server_is_refreshed_once_a_second() -> None:
+    single = SingleNode()
+    single.simulation.run_for(1250)
+    single.node.options.slowlog_log_slower_than = 1
+    single.simulation.run_for(1000)
+    assert single.node.server.slow_threshold_usec == 1

@@ -137,7 +137,7 @@ class Migrations:
     @property
     def is_migrating(self) -> bool:
         """Whether one of tasks() is running."""
-        return any(job.is_verified for job in self._jobs.values())
+        return bool(self._jobs) and any(job.is_verified for job in self._jobs.values())
 
     def imports_since(self, since_ms: int) -> Iterator[MigrationTask]:
         """Yields the imports that are running or have completed since then, newest first."""
@@ -375,8 +375,9 @@ class Migrations:
     def tick(self) -> None:
         self._late_asking.tick()
         self.saver.update()
-        for job in list(self._jobs.values()):
-            job.tick()
+        if self._jobs:
+            for job in list(self._jobs.values()):
+                job.tick()
 
     def role_changed(self) -> None:
         if self._core.me.is_replica:

@@ -74,6 +74,8 @@ class LateAsking:
 
     def tick(self) -> None:
         """Ends the queries that are overdue, or whose clients no longer wait."""
+        if not self._queries:
+            return
         for session, query in list(self._queries.items()):
             if session.waiting is None or session.id not in self._server.sessions:
                 self._queries.pop(session).cancel()

@@ -148,6 +148,10 @@ class OpenSlots:
     def awaits_acks(self) -> bool:
         return bool(self._batches or self._core.slot_map.marks.accepted or self._state.in_doubt.by_slot)
 
+    @property
+    def needs_check(self) -> bool:
+        return self.awaits_acks or bool(self._lost_ms or self._reported)
+
     def check(self) -> None:
         """Replies to the blocked SETSLOT commands that replicas have acknowledged or that have timed out."""
         core = self._core
