@@ -78,7 +78,6 @@ class Statistics:
     latency: dict[str, deque[tuple[int, int]]] = field(default_factory=dict)
     latency_max_ms: dict[str, int] = field(default_factory=dict)
     _samples: deque[tuple[int, int, int, int]] = field(default_factory=lambda: deque(maxlen=OPS_SAMPLES))
-    _rates: Rates = field(default_factory=Rates)
 
     def of(self, name: str) -> CommandStats:
         """Returns the INFO commandstats counters of the command `name`, creating them on first use."""
@@ -118,14 +117,15 @@ class Statistics:
     def sample(self, now_ms: int) -> None:
         """Samples the counters for rates(). Called ten times a second."""
         self._samples.append((now_ms, self.calls, self.loop.cycles, self.loop.total_ns))
-        first, last = self._samples[0], self._samples[-1]
-        ms, calls, cycles, spent_ns = (max(0, new - old) for old, new in zip(first, last, strict=True))
-        ms = max(1, ms)
-        self._rates = Rates(calls * 1000 // ms, cycles * 1000 // ms, spent_ns // 1000 // max(1, cycles))
 
     def rates(self) -> Rates:
         """Returns the averages over the recent samples."""
-        return self._rates
+        if not self._samples:
+            return Rates()
+        first, last = self._samples[0], self._samples[-1]
+        ms, calls, cycles, spent_ns = [max(0, last[index] - first[index]) for index in range(4)]
+        ms = max(1, ms)
+        return Rates(calls * 1000 // ms, cycles * 1000 // ms, spent_ns // 1000 // max(1, cycles))
 
     def add_slowlog_entry(
         self,
@@ -168,7 +168,6 @@ class Statistics:
         self.errors.clear()
         self.cross_slot_requests = self.other_database_requests = 0
         self._samples.clear()
-        self._rates = Rates()
         self.loop.reset()
         self.connections = self.error_count = self.unexpected_errors = self.validated_payloads = 0
         self.evicted_keys = self.evicted_clients = self.evicted_scripts = 0

@@ -372,6 +372,8 @@ class AofRewriter:
             self._cancel()
             self._aof.drop_buffer()
             self.is_scheduled, self._limited_until_ms = True, 0
+        if self._aof.state != ON and not (self.is_scheduled or self._folder.has_released_files):
+            return
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:

@@ -495,7 +495,7 @@ class RdbPersistence:
         """
         while self._idle_calls and not self.is_busy:
             self._idle_calls.pop(0)()
-        if not self._may_fork():
+        if not (self.is_scheduled or self._server.dirty or self._server.save_failed) or not self._may_fork():
             return
         # Only a save shows that a sick node has recovered, and no save point may ever be reached.
         if self.is_scheduled or (self._server.save_failed and self._options.cluster_sick_failover):
