@@ -313,6 +313,7 @@ class ServerNode:
         """
         self.clock.refresh()
         yield "stalls", self.clients.stalls.tick
+        yield "descriptors and memory", self.world.maintain
         if self.server.faults.pauses_cron:
             return
         if self.is_loaded:

@@ -446,6 +446,9 @@ class World(Protocol):
     def has_child(self) -> bool:
         """Returns whether a forked child shares this process's memory."""
 
+    def maintain(self) -> None:
+        """Reopens spare descriptors and releases some unused memory. Called ten times a second."""
+
     def release_memory(self) -> None:
         """Returns freed memory to the operating system."""
 

@@ -79,7 +79,7 @@ class DescriptorReserve:
     def admits(self, kind: PortKind | Literal["outgoing"], descriptor: int) -> bool:
         """Whether enough spare descriptors are left to keep a newly opened socket of this kind."""
         self._highest = max(self._highest, descriptor)
-        if len(self._spares) >= self._size and self._highest + _AMPLE <= self._limit:
+        if self._is_ample():
             return True
         self.refill()
         # sentinel-port may use half of the bus's spares, so that it answers while the data ports are full.
@@ -87,6 +87,15 @@ class DescriptorReserve:
             (self._size + SPARES) // 2 if kind == "sentinel" else _SPARES_REQUIRED.get(kind, self._size)
         )
         return len(self._spares) >= min(self._size, required)
+
+    def _is_ample(self) -> bool:
+        return len(self._spares) >= self._size and self._highest + _AMPLE <= self._limit
+
+    def maintain(self) -> None:
+        """Notices a lowered limit, and refills the pool during and after a shortage."""
+        self._limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        if not self._is_ample():
+            self.refill()
 
     def refill(self) -> None:
         """Reopens as many spare descriptors as possible, while leaving _UNUSED descriptors free."""

@@ -1,7 +1,7 @@
 """The node's event loop: asyncio's, which serves the stream connections while it waits.
 
-A request thus costs one poll, and no iteration of the loop. Those are left for timers, datagrams and child
-processes.
+A request thus costs one poll, and no iteration of the loop. On a quiet node, the same holds for timers and
+datagrams. Iterations are left for threads, child processes and outgoing connections.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ from __future__ import annotations
 import asyncio
 import math
 import selectors
+from contextlib import suppress
 from typing import Any
 
 from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.readiness import FROM_SELECTOR
+from starling.cluster.node.os.timer_queue import TimerQueue
 
 _WAIT_MAX_S = 3600.0
 
@@ -24,9 +26,10 @@ def _wait_ns(seconds: float | None) -> int:
 class _Selector(selectors.DefaultSelector):
     """Watches the loop's own descriptors. They are in the poller's set too, so that they end its wait."""
 
-    def __init__(self, poller: Poller) -> None:
+    def __init__(self, poller: Poller, timers: TimerQueue) -> None:
         super().__init__()
         self._poller = poller
+        self._timers = timers
 
     def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:
         key = super().register(fileobj, events, data)
@@ -43,7 +46,10 @@ class _Selector(selectors.DefaultSelector):
         return self.register(fileobj, events, data)
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        self._poller.run(_wait_ns(timeout))
+        if self._timers.run(_wait_ns(timeout)):
+            # The loop runs its timers after its readers. After a failure, ours are still due next time.
+            with suppress(MemoryError):
+                self._poller.loop.call_at(0, self._timers.fire_due)
         # A poll of their own finds them even behind thousands of ready clients.
         return super().select(0)
 
@@ -57,16 +63,17 @@ class EventLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self.poller = Poller(self)
-        super().__init__(_Selector(self.poller))
+        self.timers = TimerQueue(self.poller)
+        super().__init__(_Selector(self.poller, self.timers))
 
     def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:  # type: ignore[override]
-        self.poller.return_within(0)
+        self.timers.return_within(0)
         return super().call_soon(callback, *args, context=context)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.TimerHandle:  # type: ignore[override]
-        self.poller.return_within(_wait_ns(when - self.time()))
+        self.timers.return_within(_wait_ns(when - self.time()))
         return super().call_at(when, callback, *args, context=context)
 
     def stop(self) -> None:
-        self.poller.return_within(0)
+        self.timers.return_within(0)
         super().stop()

@@ -51,6 +51,11 @@ class Heap:
         or were already returned to the operating system by the preceding calls.
         """
 
+    @property
+    def is_releasing(self) -> bool:
+        """Whether the last release_some() call has left free blocks for the next one."""
+        return self._passed_bytes > STEP_BYTES
+
     def release_some(self) -> None:
         """Releases the next STEP_BYTES of free memory. Repeated calls cycle through all free blocks."""
         blocks, seen_bytes, until_bytes = [], 0, self._passed_bytes + STEP_BYTES

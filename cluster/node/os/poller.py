@@ -130,6 +130,13 @@ class Poller:
         if self._readers.pop(descriptor, None) is not None:
             self.poll_set.unregister(descriptor)
 
+    def share_reader(self, descriptor: int, callback: Callable[[], None] | None) -> None:
+        """Sets or removes a callback for a descriptor that the event loop has put into the poll set."""
+        if callback is None:
+            self._readers.pop(descriptor, None)
+        else:
+            self._readers[descriptor] = callback
+
     def adopt(self, accept: Callable[[], Endpoint], descriptor: int, peer_name: object) -> None:
         """Serves an accepted socket, with the handler that `accept` returns."""
         link = SocketLink(self, descriptor, peer_name, accept())
@@ -151,8 +158,10 @@ class Poller:
                 link.serve(_READING)
                 link.flush()
 
-    def run(self, wait_ns: int) -> None:
-        """Serves the connections for this long, or until the event loop has something else to do."""
+    def run(self, wait_ns: int) -> bool:
+        """Serves the connections for this long, or until the event loop has something else to do. Returns
+        whether the last poll found nothing.
+        """
         now_ns = self._clock.stopwatch_ns()
         self._returns_ns, self.cycle_bytes, late_batches = now_ns + wait_ns, 0, 0
         while late_batches < _BATCHES_MAX and self.cycle_bytes < _CYCLE_BYTES_MAX:
@@ -166,7 +175,7 @@ class Poller:
             else:
                 self._serve()
                 if not self._readable:
-                    return
+                    return self._event_count == 0
             if self._readable:
                 self._run_readers()
             now_ns = self._clock.stopwatch_ns()
@@ -175,6 +184,7 @@ class Poller:
                 late_batches += 1
             elif self._next_event == self._event_count:
                 self.cycle_bytes = 0
+        return False
 
     def return_within(self, wait_ns: int) -> None:
         """Shortens the current run()."""

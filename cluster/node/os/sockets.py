@@ -15,6 +15,7 @@ from typing import Any
 
 from starling.cluster.node.os.datagrams import receive
 from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.os.event_loop import EventLoop
 from starling.cluster.node.os.resolver import Addresses, IpAddress, Resolver
 from starling.cluster.node.os.system import set_keepalive, set_stall_timeout
 
@@ -25,6 +26,7 @@ healthy node receives fewer. But anyone can flood the port, and waking up for ea
 the cost.
 """
 
+_DONTWAIT = int(socket.MSG_DONTWAIT)
 _BATCH_INTERVAL_S = 0.1
 _SOCKET_BUFFER_BYTES = 1 << 21
 
@@ -36,14 +38,11 @@ class OsDatagramPort:
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        loop: EventLoop,
         resolver: Resolver,
         sock: socket.socket,
         received: Callable[[bytes, str, int], None],
-        run_cycle: Callable[[Callable[[], None]], None],
     ) -> None:
-        """`run_cycle` runs a function and counts it as an event loop cycle."""
-        self._run_cycle = run_cycle
         self._loop = loop
         self._resolver = resolver
         self._sock = sock
@@ -53,7 +52,16 @@ class OsDatagramPort:
         self._second = 0
         self._taken = self._taken_before = 0
         self._is_batching = False
-        loop.add_reader(sock.fileno(), self._readable)
+        self._watch()
+
+    def _watch(self) -> None:
+        """The poller saves an iteration of the loop, and the loop finds the socket behind busy clients."""
+        self._loop.add_reader(self._sock.fileno(), self._loop.timers.run_cycle, self._readable)
+        self._loop.poller.share_reader(self._sock.fileno(), self._readable)
+
+    def _unwatch(self) -> None:
+        self._loop.poller.share_reader(self._sock.fileno(), None)
+        self._loop.remove_reader(self._sock.fileno())
 
     def send(self, data: bytes, host: str, port: int) -> None:
         # cluster-announce-ip may be a name, which sendto() would look up on the event loop.
@@ -66,19 +74,21 @@ class OsDatagramPort:
     def _send(self, data: bytes, port: int, found: Addresses) -> None:
         for address in found:
             if address.family == self._family:
-                with contextlib.suppress(OSError, OverflowError):
-                    self._sock.sendto(data, socket.MSG_DONTWAIT, address.at(port))
+                try:  # noqa: SIM105 - suppress() makes three interpreted calls
+                    self._sock.sendto(data, _DONTWAIT, address.at(port))
+                except (OSError, OverflowError):
+                    pass
                 return
 
     def close(self) -> None:
         if self._sock.fileno() >= 0:
-            self._loop.remove_reader(self._sock.fileno())
+            self._unwatch()
             self._sock.close()
 
     def _readable(self) -> None:
         if self._sock.fileno() >= 0:
             self._choose_pace()
-            self._run_cycle(self.poll)
+            self.poll()
 
     def poll(self) -> None:
         """Reads the waiting datagrams without blocking, and passes each one to `received`."""
@@ -104,11 +114,11 @@ class OsDatagramPort:
             max(self._taken, self._taken_before) > _BATCHING_RATE,
         )
         if self._is_batching:
-            self._loop.call_later(_BATCH_INTERVAL_S, self._readable)
+            self._loop.call_later(_BATCH_INTERVAL_S, self._loop.timers.run_cycle, self._readable)
             if not was_batching:
-                self._loop.remove_reader(self._sock.fileno())
+                self._unwatch()
         elif was_batching:
-            self._loop.add_reader(self._sock.fileno(), self._readable)
+            self._watch()
 
 
 async def connected_socket(

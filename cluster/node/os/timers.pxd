@@ -1,11 +1,13 @@
 cimport cython
 
 from starling.cluster.node.os.poller cimport Poller
+from starling.cluster.node.os.timer_queue cimport OsTimer, TimerQueue
 from starling.cluster.store.clock cimport Clock
 
 
 @cython.final
 cdef class Timers:
+    cdef TimerQueue _queue
     cdef Poller poller
     cdef object out_of_memory
     cdef Clock _clock
@@ -14,13 +16,4 @@ cdef class Timers:
 
     @cython.locals(elapsed_ms=cython.longlong)
     cpdef object now_ms(self)
-    @cython.locals(began_ns=cython.longlong)
-    cpdef run_cycle(self, object callback)
-
-
-@cython.final
-cdef class OsTimer:
-    cdef Timers _timers
-    cdef object _when_ms, _callback, _handle
-
-    cdef _arm(self)
+    cpdef OsTimer call_at(self, object when_ms, object callback)

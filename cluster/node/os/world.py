@@ -66,8 +66,7 @@ _RUSAGE_THREAD = getattr(resource, "RUSAGE_THREAD", resource.RUSAGE_SELF)
 """Only some systems report the CPU time of one thread."""
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
-_PAGE_IDLE_MS, _RELEASE_EVERY_MS = 500, 4
-_MAINTAIN_EVERY_MS = 100
+_PAGE_IDLE_TICKS, _RELEASE_EVERY_MS = 5, 4
 _EXTRA_DESCRIPTORS = 4096
 """How many file descriptors are requested beyond the clients', if the hard limit allows. They are for
 cluster bus connections and pending TLS handshakes.
@@ -106,6 +105,7 @@ class OsWorld:
         self._memory = OsMemory(self._count_handshakes, self._count_waiting)
         self.relocator: Relocator | None = self._memory.relocator
         self._is_releasing = False
+        self._page_idle_ticks = 0
         self._children: WeakSet[ForkedChild] = WeakSet()
         self._oom_score = OomScore()
         self._forks = self._last_fork_us = 0
@@ -116,10 +116,9 @@ class OsWorld:
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls = TlsStore()
         self._poller = self.loop.poller
-        timers = Timers(self._poller, self.unix_ms(), self._exit_without_timer)
+        timers = Timers(self.loop.timers, self.unix_ms(), self._exit_without_timer)
         # These are bound directly, so that the compiled build runs no interpreted code for them.
         self.now_ms, self.call_at, self.call_soon = timers.now_ms, timers.call_at, timers.call_soon
-        self.run_cycle = timers.run_cycle
         self._resolver = Resolver(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
         self.on_error: Callable[[str, Exception], None] = self._log_error
@@ -158,8 +157,6 @@ class OsWorld:
 
     def run(self) -> int:
         """Runs the event loop until stop() is called, and returns the exit code."""
-        self._maintain()
-        self._release_pages()
         try:
             self.loop.run_forever()
         finally:
@@ -173,18 +170,21 @@ class OsWorld:
         self.log("Out of memory allocating a timer. Exiting.")
         self.abort(1)
 
-    def _maintain(self) -> None:
-        self.call_at(self.now_ms() + _MAINTAIN_EVERY_MS, self._maintain)
-        RESERVE.refill()
-        self._memory.heap.release_some()
+    def maintain(self) -> None:
+        RESERVE.maintain()
+        self._page_idle_ticks += 1
+        is_due = self._page_idle_ticks >= _PAGE_IDLE_TICKS
+        if is_due or self._is_releasing or self._memory.heap.is_releasing:
+            self._memory.heap.release_some()
+        if is_due and not self._is_releasing:
+            slabs.mark_idle_pages()
+            self._release_pages()
 
     def _release_pages(self) -> None:
         """Releases, in steps, the free pages that were not needed during the last interval."""
-        if not self._is_releasing:
-            slabs.mark_idle_pages()
-        self._is_releasing = slabs.release_some()
-        rest_ms = _RELEASE_EVERY_MS if self._is_releasing else _PAGE_IDLE_MS
-        self.call_at(self.now_ms() + rest_ms, self._release_pages)
+        self._is_releasing, self._page_idle_ticks = slabs.release_some(), 0
+        if self._is_releasing:
+            self.call_at(self.now_ms() + _RELEASE_EVERY_MS, self._release_pages)
 
     def close(self) -> None:
         """Closes all sockets and the event loop. This object cannot be used afterwards."""
@@ -381,7 +381,7 @@ class OsWorld:
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> OsDatagramPort:
         sock = datagram_socket(host, port)
         self.on_listen(sock)
-        datagram_port = OsDatagramPort(self.loop, self._resolver, sock, received, self.run_cycle)
+        datagram_port = OsDatagramPort(self.loop, self._resolver, sock, received)
         self._datagram_ports.add(datagram_port)
         return datagram_port
 

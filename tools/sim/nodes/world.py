@@ -636,6 +636,9 @@ class SimWorld:
     def has_child(self) -> bool:
         return False  # A simulated child has its whole output at once.
 
+    def maintain(self) -> None:
+        pass
+
     def release_memory(self) -> None:
         pass
 
