@@ -75,7 +75,7 @@ class NodeRequestHooks:
             return
         if server.replication.primary is not None:
             self._settle()  # Slot claims from the stream are saved before the writes behind them.
-        always_syncs = server.core is not None and server.options.appendfsync == "always"
+        always_syncs = server.core is not None and self._aof.always_syncs()
         if always_syncs and (cluster := self._node.cluster) is not None:
             # These writes block for the disk anyway, and a restart must know whose they are.
             self._wait_for_data_layout(cluster)

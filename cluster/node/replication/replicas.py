@@ -62,7 +62,7 @@ class ReplicaLinks:
     """Manages a node's replication connections: those from its replicas and the one to its primary."""
 
     def __init__(self, host: ReplicaHost) -> None:
-        self._host = host
+        self._host, self._annotations = host, host.persistence.aof.annotations
         self._replication, self._clients, self._write_acks = host.replication, host.clients, host.write_acks
         self._call_soon, self._replica_acked = host.world.call_soon, host.replica_acked
         host.engine.on_ack = self._take_ack
@@ -263,7 +263,7 @@ class ReplicaLinks:
         try:
             newest = self._replication.flush_outgoing()
             if self._replication.unrecorded:
-                self._host.persistence.aof.annotations.take_stream()
+                self._annotations.take_stream()
         except MemoryError:
             # The backlog now lacks bytes that the offset counts, so replicas would get a wrong stream.
             try:
