@@ -36,7 +36,7 @@ from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.request_hooks import NodeRequestHooks
 from starling.cluster.node.runtime.background import Background
-from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Step
+from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Steps
 from starling.cluster.node.runtime.defrag import ActiveDefrag
 from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.log import Log
@@ -307,59 +307,77 @@ class ServerNode:
 
     # Periodic work
 
-    def _cron_steps(self) -> Iterator[Step]:
-        """Yields each periodic task that is due now. It is a generator, so whether a task is due is decided
+    def _cron_steps(self) -> Iterator[Steps]:
+        """Yields the periodic tasks that are due now. It is a generator, so whether a task is due is decided
         only after the earlier ones have run.
         """
+        server, cluster = self.server, self.cluster
+        always, data, events, forks, checks, last = self._usual_steps
         self.clock.refresh()
-        yield "stalls", self.clients.stalls.tick
-        yield "descriptors and memory", self.world.maintain
-        if self.server.faults.pauses_cron:
+        yield always
+        if server.faults.pauses_cron:
             return
         if self.is_loaded:
-            yield from self._data_steps()
+            yield data
+            if self.transfers.running:
+                yield {"key transfers": self.transfers.tick}
+            if cluster is not None and (cluster.open_slots.needs_check or cluster.migrations.awaits_acks):
+                yield {"open slots": self.replication_advanced}
+            yield events
+            if not server.loading and not server.scripting.is_suspended:
+                yield forks
+            yield checks
+            if self.errors.count != self._errors_seen:
+                # A flush of the replication stream is scheduled only when its buffer was empty. If that flush
+                # raised an exception, no other would follow, so flush here after any error.
+                self._errors_seen = self.errors.count
+                yield {"replication stream": self.replicas.flush}
         if self.options.watchdog_period:
-            yield "watchdog", lambda: self.world.arm_watchdog(self.options.watchdog_period)
+            yield {"watchdog": partial(self.world.arm_watchdog, self.options.watchdog_period)}
         self._cron_ticks += 1
         if self._cron_ticks % TICKS_PER_SECOND == 0:
-            yield "clients", self.clients.tick
-            yield "TLS reload", self.config_changes.reload_tls
-            if self.cluster is not None:
-                yield "cluster bus", self.cluster.bus.tick
-                yield "standalone port", self.cluster.standalone.tick
-        yield "pending writes", self.after_requests
+            yield {"clients": self.clients.tick, "TLS reload": self.config_changes.reload_tls}
+            if cluster is not None:
+                yield {"cluster bus": cluster.bus.tick, "standalone port": cluster.standalone.tick}
+        yield last
 
-    def _data_steps(self) -> Iterator[Step]:
-        yield "keyspace", self.engine.tick
-        yield "replication", self.replicas.tick
-        yield "write acks", self._tick_write_acks
-        if self.transfers.running:
-            yield "key transfers", self.transfers.tick
-        if self.cluster is not None:
-            if self.cluster.open_slots.needs_check or self.cluster.migrations.awaits_acks:
-                yield "open slots", self.replication_advanced
-            yield "slot migrations", self.cluster.migrations.tick
-            yield "autopilot", self.cluster.autopilot.tick
-            yield "shared state", self.cluster.shared.tick
-            yield "open bus", self.cluster.join_passwords.tick
-        yield "failover", self.failover.tick
-        yield "maintenance notifications", self.server.maintenance.flush
-        yield "Sentinel events", self.server.sentinel.flush
-        if not self.server.loading and not self.server.scripting.is_suspended:
+    @cached_property
+    def _usual_steps(self) -> tuple[Steps, ...]:
+        """The methods are bound once, because the lookups would be much of an idle node's work."""
+        files = self.persistence
+        events: Steps = {
+            "failover": self.failover.tick,
+            "maintenance notifications": self.server.maintenance.flush,
+            "Sentinel events": self.server.sentinel.flush,
+        }
+        checks: Steps = {
+            "active defrag": self.defrag.tick,
+            "AOF fsync": files.aof.tick,
+            "stuck scripts": self.stuck_scripts.tick,
+            "health": self.health.tick,
+        }
+        if (cluster := self.cluster) is not None:
+            events = {
+                "slot migrations": cluster.migrations.tick,
+                "autopilot": cluster.autopilot.tick,
+                "shared state": cluster.shared.tick,
+                "open bus": cluster.join_passwords.tick,
+                **events,
+            }
+            checks["data proof"] = cluster.data_proof.tick
+        return (
+            {"stalls": self.clients.stalls.tick, "descriptors and memory": self.world.maintain},
+            {
+                "keyspace": self.engine.tick,
+                "replication": self.replicas.tick,
+                "write acks": self._tick_write_acks,
+            },
+            events,
             # If both are scheduled, the AOF rewrite goes first, as in Redis.
-            yield "AOF rewrite", self.persistence.aof_rewriter.tick
-            yield "RDB save", self.persistence.rdb.tick
-        yield "active defrag", self.defrag.tick
-        yield "AOF fsync", self.persistence.aof.tick
-        yield "stuck scripts", self.stuck_scripts.tick
-        yield "health", self.health.tick
-        if self.cluster is not None:
-            yield "data proof", self.cluster.data_proof.tick
-        if self.errors.count != self._errors_seen:
-            # A flush of the replication stream is scheduled only when its buffer was empty. If that flush
-            # raised an exception, no other would follow, so flush here after any error.
-            self._errors_seen = self.errors.count
-            yield "replication stream", self.replicas.flush
+            {"AOF rewrite": files.aof_rewriter.tick, "RDB save": files.rdb.tick},
+            checks,
+            {"pending writes": self.after_requests},
+        )
 
     def _tick_write_acks(self) -> None:
         self.write_acks.tick(self.world.now_ms())

@@ -10,8 +10,8 @@ from starling.cluster.server.server import Server
 _TICK_MS = 100
 TICKS_PER_SECOND = 10
 
-Step = tuple[str, Callable[[], object]]
-"""A periodic task and its name in the log."""
+Steps = dict[str, Callable[[], object]]
+"""Periodic tasks in order, by their names in the log."""
 
 
 class Cron:
@@ -20,7 +20,7 @@ class Cron:
     If a task raises, the error is logged, and the other tasks and later runs are unaffected.
     """
 
-    def __init__(self, world: World, server: Server, steps: Callable[[], Iterator[Step]]) -> None:
+    def __init__(self, world: World, server: Server, steps: Callable[[], Iterator[Steps]]) -> None:
         self._world = world
         self._server = server
         self._steps = steps
@@ -42,10 +42,11 @@ class Cron:
         # Schedule the next tick first, so that a failure below cannot stop the cron.
         self.schedule()
         server, began_ns = self._server, self._world.stopwatch_ns()
-        for name, step in self._steps():
-            if not self._is_stopped:
+        for steps in self._steps():
+            for name, step in steps.items():
                 try:
-                    step()
+                    if not self._is_stopped:
+                        step()
                 except Exception as error:
                     self._world.report_error(f"cron ({name})", error)
         spent_ns = self._world.stopwatch_ns() - began_ns

@@ -63,7 +63,7 @@ def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback(si
     single.simulation.run_for(100)
     assert logged(single, "Unhandled error in a callback") == 1
     assert logged(single, "(99 more since the last report)") == 1
-    del single.node.failover.tick
+    del single.node.failover.tick, single.node._usual_steps
     assert b"background_errors:102\r\n" in raw.send(b"INFO stats\r\n")
     assert b"background_errors:0\r\n" in raw.send(b"CONFIG RESETSTAT\r\nINFO stats\r\n")
 
