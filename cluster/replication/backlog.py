@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 
 from starling.protocol.resp.fast_reader import joined
-from starling.protocol.resp.primitives import add_bytes
+from starling.protocol.resp.primitives import add_bytes, new_buffer
 
 BLOCK_BYTES = (64 << 10) - 64
 """With its header, a block fills the allocator's largest size class. Any larger one takes an extra page."""
@@ -44,6 +44,8 @@ class Backlog:
             self._blocks.append(b"".join((self._last, memoryview(data)[start:end])))
             self._last = bytearray()
             start, end = end, end + self._block_bytes
+        if start:  # This reserves a whole block, which would otherwise be copied each time it grows.
+            self._last = new_buffer(self._block_bytes * 2 // 3)
         add_bytes(self._last, data[start:] if start else data)
 
     def trim(self, needed_offset: int) -> None:
