@@ -134,11 +134,6 @@ class Selector:
 
     # Checking permissions
 
-    @property
-    def is_unlimited(self) -> bool:
-        """Whether the selector allows all commands, keys and channels."""
-        return self.by_default and not self.exceptions and self.all_keys and self.all_channels
-
     def permits(self, name: str) -> bool:
         """Returns whether the command is allowed with any arguments, so "+select|0" does not count."""
         return (name in self.exceptions) != self.by_default

@@ -106,8 +106,8 @@ class User:
     @property
     def restricted_user(self) -> User | None:
         """This user if its requests need ACL checks, or None if it may do everything."""
-        for selector in self.selectors:
-            if selector.is_unlimited:
+        for each in self.selectors:
+            if each.by_default and each.all_keys and each.all_channels and not each.exceptions:
                 return None
         return self
 
