@@ -65,7 +65,7 @@ class ClientMemory:
         # A percentage is stored as a negative number. It has no effect unless maxmemory is set.
         is_limited = limit > 0 or (limit < 0 and options.maxmemory > 0)
         wanted_bytes = limit if limit >= 0 else options.maxmemory * -limit // 100
-        self.limit_bytes = max(wanted_bytes, LIMIT_BYTES_MIN) if is_limited else 0
+        self.limit_bytes = min(max(wanted_bytes, LIMIT_BYTES_MIN), 1 << 62) if is_limited else 0
         for account in list(self._tracked):
             self.forget(account)
         if self.limit_bytes:

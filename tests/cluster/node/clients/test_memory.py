@@ -138,3 +138,8 @@ def test_client_list_shows_buffer_memory(kind: str, single: SingleNode) -> None:
         assert " oll=1 omem=7000 " in line
         size = 7000
     assert f" tot-mem={SESSION_BYTES + size} " in line
+
+
+def test_the_limit_can_be_all_of_the_largest_maxmemory() -> None:
+    client = SingleNode(maxmemory=str(2**64 - 1)).connect()
+    assert client.send(b"CONFIG SET maxmemory-clients 100%\r\n") == b"+OK\r\n"
