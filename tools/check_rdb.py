@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
+import starling.cluster.store.values.types  # noqa: F401 - importing it declares the value types
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile, UnsupportedFile, UnsupportedKey
 from starling.protocol.rdb.file_reader import FileReader

@@ -10,6 +10,7 @@ from typing import Final
 
 from starling.cluster.session.pubsub import PubSub
 from starling.protocol.glob import can_match_prefix, matcher
+from starling.protocol.value_types import DECLARED
 
 _NAMES: Final = {
     "g": "del expire persist rename_from rename_to move_from move_to copy_to restore",
@@ -27,10 +28,16 @@ _NAMES: Final = {
     "n": "new",
 }
 CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for event in names.split()}
-"""Maps each event name to its class letter in `notify-keyspace-events`."""
+"""Maps each of Redis's own events to its class letter in `notify-keyspace-events`."""
+_MODULE: Final = "d"
 
 ALL: Final = "g$lshzxetd"
 """The event class letters that "A" stands for in `notify-keyspace-events`."""
+
+
+def event_classes() -> dict[bytes, str]:
+    """Returns CLASSES with the events of declared types."""
+    return CLASSES | {event: _MODULE for each in DECLARED.values() for event in each.events}
 
 
 class KeyspaceEvents:
@@ -55,7 +62,7 @@ class KeyspaceEvents:
         """Whether a subscriber of this pattern could get an enabled notification of database 0."""
         if not (self.wanted and can_match_prefix(pattern, b"__key")):
             return False
-        for event, letter in CLASSES.items():
+        for event, letter in event_classes().items():
             if letter in self.wanted:
                 keyspace_prefix, keyevent_channel = _channels(0, event)
                 if "K" in self.wanted and can_match_prefix(pattern, keyspace_prefix):
@@ -67,7 +74,7 @@ class KeyspaceEvents:
     def notify(self, database: int, event: bytes, key: bytes) -> None:
         """Publishes those keyspace and keyevent notifications for `event` that are enabled."""
         wanted = self.wanted
-        if not wanted or not self._pubsub.has_subscribers() or CLASSES[event] not in wanted:
+        if not wanted or not self._pubsub.has_subscribers() or CLASSES.get(event, _MODULE) not in wanted:
             return
         keyspace_prefix, keyevent_channel = _channels(database, event)
         if "K" in wanted:

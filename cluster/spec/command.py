@@ -22,6 +22,7 @@ from typing import Any, TypeVar
 
 from starling.cluster.spec import syntax
 from starling.cluster.spec.syntax import Argument
+from starling.protocol.value_types import declared_categories
 from starling.protocol.values import value
 
 Handler = Callable[..., Any]
@@ -209,7 +210,7 @@ class CommandSpec:
         """
         declared = {token.lower() for token in self.acl_text.split()}
         found = {token for token in declared if not token.startswith("-")}
-        own = _CATEGORY_OF_GROUP.get(self.group)
+        own = self.group if self.group in declared_categories() else _CATEGORY_OF_GROUP.get(self.group)
         names_its_own = found.intersection(_CATEGORY_OF_GROUP.values())
         if own and self.handler is not None and not names_its_own:
             found.add(own)

@@ -30,6 +30,7 @@ from starling.protocol.data_check import (
     KeyDigest,
 )
 from starling.protocol.stream_id import ID_MAX
+from starling.protocol.value_types import DeclaredValue
 
 
 class DataSummary:
@@ -97,6 +98,8 @@ def _value_digest(value: Value, now_ms: int) -> int:
         return _ordered(b"zset", (b"%a %b" % (score + 0.0, member) for member, score in pairs))
     if isinstance(value, Hash):
         return _unordered(b"hash", _live_fields(value, now_ms))
+    if isinstance(value, DeclaredValue):
+        return _ordered(value.value_type().name, (value.value_type().digest(value),))
     return _ordered(b"stream", _stream_parts(value))
 
 

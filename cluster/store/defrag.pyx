@@ -6,6 +6,8 @@ it. And between two steps, a pass keeps only key names and positions: it looks e
 position is safe for any value.
 """
 
+from array import array
+
 cimport cython
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -24,6 +26,7 @@ from starling.cluster.store.values.stream cimport Stream
 from starling.cluster.store.values.stream_groups cimport Group
 from starling.cluster.store.values.stream_pending cimport Consumer, PendingEntry
 from starling.protocol.rdb.stream_node cimport StreamNode
+from starling.protocol.value_types cimport DeclaredValue
 
 cdef extern from "Python.h":
     ctypedef struct PyListObject:
@@ -64,6 +67,7 @@ cdef class Pass:
     cdef SlotTables database
     cdef Relocator relocator
     cdef list keys  # the scanned keys that are left; the last is the current one
+    cdef list declared_position  # None until a value of a declared type needs it
     cdef unsigned long long cursor
     cdef bint is_scanned, has_hits
     cdef Py_ssize_t elements_left, group_position, pending_left, consumer_position, owned_left
@@ -75,7 +79,7 @@ cdef class Pass:
     cdef void begin_key(self) noexcept:
         self.elements_left = self.pending_left = self.owned_left = PY_SSIZE_T_MAX
         self.group_position = self.consumer_position = 0
-        self.has_hits = False
+        self.has_hits, self.declared_position = False, None
 
     cdef Slot table(self, Py_ssize_t number):
         """Returns a table, or None if it is empty or in use."""
@@ -134,12 +138,48 @@ cdef class Pass:
             return not self.elements_left
         if isinstance(value, Stream):
             return self.continue_nodes(value) and self.continue_groups(value)
+        if isinstance(value, DeclaredValue):
+            return self.continue_declared(value)
         copy = relocated_string(self.relocator, value)
         if copy is not value:
             Py_INCREF(copy)
             hold(entry, <void*>copy)
             Py_DECREF(value)
         return True
+
+    cdef bint continue_declared(self, DeclaredValue value) except -1:
+        self.move_attribute(value, "root")
+        if isinstance(value.root, bytes):
+            return True
+        self.declared_position = self.declared_position or []
+        return value.value_type().defragment(value, self, self.declared_position)
+
+    # These three methods are the Mover of protocol/value_types.py.
+
+    def is_spent(self):
+        return self.relocator.budget <= 0
+
+    cpdef move_attribute(self, owner, str name):
+        cdef list taken = [getattr(owner, name)]
+        setattr(owner, name, None)
+        try:
+            self.move_item(taken, 0)
+        finally:
+            setattr(owner, name, taken[0])
+
+    cpdef move_item(self, list items, Py_ssize_t index):
+        if not 0 <= index < len(items):
+            raise IndexError(index)
+        cdef Relocator relocator = self.relocator
+        cdef PyObject** item = &(<PyListObject*>items).ob_item[index]
+        if references(item[0]) != 1:
+            relocator.budget -= 1
+        elif isinstance(<object>item[0], (bytes, bytearray)):
+            items[index] = relocated_string(relocator, items[index])
+        elif type(<object>item[0]) is array:
+            items[index] = relocated_array(relocator, items[index])
+        elif relocator.relocate_object(item) and type(<object>item[0]) is list:
+            relocate_items(relocator, <PyListObject*>item[0])
 
     cdef bint continue_nodes(self, Stream stream) except -1:
         cdef Relocator relocator = self.relocator
@@ -203,6 +243,21 @@ cdef object relocated_string(Relocator relocator, value):
     return value
 
 
+cdef object relocated_array(Relocator relocator, numbers):
+    """Like relocated_string(). A large array stays, because its header cannot move without its numbers."""
+    cdef size_t address = numbers.buffer_info()[0]
+    if relocator.should_move(<void*>address) or (
+        len(numbers) <= REBUILT_ITEMS_MAX and relocator.should_move(<void*>numbers)
+    ):
+        relocator.count_move(len(numbers) * numbers.itemsize)
+        return numbers[:]
+    return numbers
+
+
+cdef void relocate_items(Relocator relocator, PyListObject* items) noexcept:
+    items.ob_item = <PyObject**>relocator.relocated(items.ob_item, items.allocated * sizeof(PyObject*))
+
+
 cdef dict relocated_names(Relocator relocator, dict named):
     """Returns a copy of a small dict whose table or keys should move, else the dict itself."""
     if not 0 < len(named) <= REBUILT_ITEMS_MAX:
@@ -216,10 +271,8 @@ cdef dict relocated_names(Relocator relocator, dict named):
 
 cdef int renew_stream(Relocator relocator, Stream stream) except -1:
     """Moves the containers of a stream, which are most of a short one's memory."""
-    cdef PyListObject* nodes
     if relocate_attribute(relocator, stream, <PyObject*>stream._nodes):
-        nodes = <PyListObject*>stream._nodes
-        nodes.ob_item = <PyObject**>relocator.relocated(nodes.ob_item, nodes.allocated * sizeof(PyObject*))
+        relocate_items(relocator, <PyListObject*>stream._nodes)
     if references(<PyObject*>stream.groups) != 1:
         return 0
     stream.groups = relocated_names(relocator, stream.groups)

@@ -2,7 +2,7 @@
 
 A digest is 20 bytes and uses Redis's algorithm, so a Starling node can be compared with a Redis server.
 Ordered elements are mixed in one after another. Unordered elements are hashed separately and combined with
-XOR.
+XOR. Only the digests of declared types are Starling's own, because a module's need not cover the content.
 """
 
 from __future__ import annotations
@@ -21,9 +21,11 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.types import type_name
 from starling.protocol.doubles import format_shortest
 from starling.protocol.stream_id import ID_MAX, format_id
+from starling.protocol.value_types import DeclaredValue
 
 _DIGEST_BYTES = 20
 _TYPE_CODES: Final = {b"string": 0, b"list": 1, b"set": 2, b"zset": 3, b"hash": 4, b"stream": 6}
+_MODULE_CODE: Final = 5
 _EXPIRY_MARKER = b"!!expire!!"
 _FIELD_EXPIRY_MARKER = b"!!hexpire!!"
 
@@ -48,7 +50,7 @@ def value_digest(entry: KeyEntry | None) -> bytes:
 
 def _with_value(digest: int, entry: KeyEntry) -> int:
     value = entry.value
-    digest = _mixed(digest, _TYPE_CODES[type_name(value)].to_bytes(4, "big"))
+    digest = _mixed(digest, _TYPE_CODES.get(type_name(value), _MODULE_CODE).to_bytes(4, "big"))
     if isinstance(value, (bytes, bytearray)):
         digest = _mixed(digest, value)
     elif isinstance(value, List):
@@ -65,6 +67,8 @@ def _with_value(digest: int, entry: KeyEntry) -> int:
         for field, content in value.items():
             marker = _hashed(_FIELD_EXPIRY_MARKER) if field in expiring else 0
             digest ^= _hashed(_as_bytes(_mixed(0, field, content) ^ marker))
+    elif isinstance(value, DeclaredValue):
+        digest = _mixed(digest, type_name(value), value.value_type().digest(value))
     else:
         for id_, items in value.range(0, ID_MAX):
             digest = _mixed(digest, format_id(id_).replace(b"-", b"."), *items)

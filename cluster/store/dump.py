@@ -50,6 +50,7 @@ from starling.protocol.rdb.source import Source, open_payload
 from starling.protocol.rdb.streams import stream_kind
 from starling.protocol.rdb.versions import VALKEY_9, VALKEY_9_0, has_short_backlens
 from starling.protocol.rdb.writer import Writer
+from starling.protocol.value_types import DeclaredValue
 
 KEYS_PER_STEP = 32
 
@@ -418,3 +419,5 @@ def _value(record: Record, limits: Limits) -> Value:
             return SortedSet.from_items(members, limits, packed=encoding == "listpack")
         case StreamRecord():
             return Stream.from_record(record)
+        case DeclaredValue():
+            return record

@@ -20,6 +20,7 @@ from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.sparse_registers import EditableSketch
 from starling.cluster.store.values.storage import LargeStorage
 from starling.cluster.store.values.stream_pending import PendingEntry
+from starling.protocol.value_types import DECLARED, DeclaredValue
 
 POOLED_BYTES_MAX = 512
 STEP_BYTES = 16
@@ -115,6 +116,11 @@ class Footprint:
         if depth and not isinstance(obj, _LEAVES):
             self._add_contents(obj, samples, weight, depth)
 
+    def add_declared(self, value: DeclaredValue, samples: int) -> None:
+        """Adds the memory of a value of a declared type."""
+        for size, count in value.value_type().size(value, samples):
+            self.count(size, count)
+
     def _add_contents(self, obj: Any, samples: int, weight: float, depth: int) -> None:
         if isinstance(obj, SortedList):
             self._sorted_list(obj, weight)
@@ -191,6 +197,8 @@ def footprint(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
         found.add(value.storage(), samples)
         if value.held_bytes():
             found.count(value.held_bytes())
+    elif type(value) in DECLARED:
+        found.add_declared(value, samples)
     # An inline value is a new object on each read, except for the bytes objects of length 0 or 1, which
     # Python caches.
     elif not IS_PACKED or (value is value_in(entry) and (type(value) is not bytes or len(value) > 1)):

@@ -27,6 +27,7 @@ from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value, type_name
 from starling.protocol.doubles import format_double
 from starling.protocol.stream_id import format_id
+from starling.protocol.value_types import DeclaredValue
 
 SNAPSHOT_ELEMENTS_MAX: Final = 128
 
@@ -277,8 +278,8 @@ def _content(value: Value | None) -> object:
         return None
     if isinstance(value, (bytes, bytearray)):
         return bytes(value)
-    if isinstance(value, Stream):
-        return Stream, dump(value, compress=False)
+    if isinstance(value, (Stream, DeclaredValue)):
+        return type(value), dump(value, compress=False)
     if isinstance(value, Hash):
         return value.flat(), dict(value.expiries) if isinstance(value, ExpiringHash) else {}
     return type(value), [*value]

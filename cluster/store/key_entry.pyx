@@ -16,6 +16,7 @@ from libc.stdint cimport uint64_t
 from libc.string cimport memcpy, memset
 
 from starling.cluster.store.values.storage cimport LargeStorage
+from starling.protocol.value_types cimport DeclaredValue
 
 cdef enum:
     NEW_FREQUENCY = 5
@@ -315,6 +316,19 @@ cdef KeyEntry new_entry(bytes key, value, long long expire_ms, long long access_
     return entry
 
 
+cdef object private_copy(void* held):
+    """Copies an object without changing its reference count, or returns the original if it is large."""
+    cdef DeclaredValue copy
+    if PyBytes_CheckExact(<object>held) and PyBytes_GET_SIZE(<object>held) <= COPIED_BYTES_MAX:
+        return PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held))
+    if not isinstance(<object>held, DeclaredValue):
+        return <object>held
+    kind = type(<object>held)
+    copy = kind.__new__(kind)
+    copy.root = private_copy(<void*>(<DeclaredValue>held).root)
+    return copy
+
+
 cdef KeyEntry copy_of(KeyData* data):
     """Copies a key, without its name, for a forked child that must not write to the original's memory.
 
@@ -327,10 +341,8 @@ cdef KeyEntry copy_of(KeyData* data):
         value = stored_value(data)
     elif data._text_bytes <= PACKED:
         value = b""
-    elif PyBytes_CheckExact(<object>held) and PyBytes_GET_SIZE(<object>held) <= COPIED_BYTES_MAX:
-        value = PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held))
     else:
-        value = <object>held
+        value = private_copy(held)
     created = new_entry(b"", value, stored_expiry(data), data.access_ms)
     created.data.frequency = data.frequency
     if data._text_bytes <= PACKED:

@@ -15,14 +15,10 @@ from starling.cluster.store.random_keys import RANDOM_POOL
 from starling.cluster.store.slot_tables import END_OF_TIME_MS, LazyFree
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
-from starling.cluster.store.values.list import List
-from starling.cluster.store.values.set import Set
-from starling.cluster.store.values.sorted_set import SortedSet
-from starling.cluster.store.values.stream import Stream
-from starling.cluster.store.values.types import Value
+from starling.cluster.store.values.types import Collection, Value
 from starling.protocol.keyslot import key_slot
 
-_V = TypeVar("_V", Hash, List, Set, SortedSet, Stream)
+_V = TypeVar("_V", bound=Collection)
 
 
 class Keyspace(ExpiringTables):
@@ -184,7 +180,7 @@ class Keyspace(ExpiringTables):
         that case it returns the hash without its expired fields, or None if no fields remain.
         """
         if type(value) is ExpiringHash and (kind is Hash or isinstance(value, kind)):
-            return self.without_expired_fields(key, value, None, writes)
+            return self.without_expired_fields(key, value, None, writes)  # type: ignore[return-value]
         raise CommandError(WRONG_TYPE)
 
     # Writing

@@ -40,6 +40,8 @@ def write_large(writer: Writer, value: Any, kind: int) -> Iterator[None]:
         yield from write_string(writer, value)
     elif kind == codes.LIST_QUICKLIST_2:
         yield from value.storage().write_nodes(writer, writer.plain_bytes)
+    elif kind == codes.MODULE_2:
+        yield from value.write_in_steps(writer)
     elif not value.is_converted():
         value.write_rdb(writer)  # A listpack cannot be split.
     else:

@@ -15,6 +15,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import Slot
 from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable, LargeStorage
 from starling.cluster.store.values.stream import Stream
+from starling.protocol.value_types import DeclaredValue
 
 LARGE_BLOCK_BYTES = 1024
 """The assumed size of a collection's allocations that are too large for Python's pools."""
@@ -167,6 +168,9 @@ A higher count means that a deleted value is still in use. The number differs be
 
 
 def _free_elements(value: Freeable) -> Iterator[bool]:
+    if isinstance(value, DeclaredValue):
+        yield from value.value_type().free(value, STEP_ELEMENTS)
+        return
     while len(value):
         value.free_some(STEP_ELEMENTS)
         yield True

@@ -26,6 +26,7 @@ from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.storage import LargeStorage, shrink_dict
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.keyslot import key_slot
+from starling.protocol.value_types import DeclaredValue
 
 BATCH_KEYS: Final = 256
 """Reported keys are measured once this many have gathered, so that no request pays for more."""
@@ -154,6 +155,10 @@ def _value_bytes(entry: KeyEntry) -> int:
     storage = collection_in(entry)
     if isinstance(storage, LargeStorage):
         return storage.allocations()[2]
+    if isinstance(storage, DeclaredValue):
+        found = Footprint()
+        found.add_declared(storage, SAMPLED_MEMBERS)
+        return int(found.large_bytes)
     if not IS_PACKED:
         return _chunk_bytes(getsizeof(entry.held))
     value = value_in(entry)

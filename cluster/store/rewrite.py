@@ -15,6 +15,7 @@ from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
+from starling.cluster.store.values.types import Collection
 from starling.cluster.store.values.views import in_small_batches
 from starling.protocol.doubles import format_shortest
 from starling.protocol.rdb.records import RDB_VERSION
@@ -73,9 +74,7 @@ def _large_set(key: bytes, value: bytes | bytearray) -> Iterator[bytes]:
     yield b"\r\n"
 
 
-def commands_for(
-    key: bytes, value: List | Set | SortedSet | Hash | Stream, version: int
-) -> Iterator[list[bytes]]:
+def commands_for(key: bytes, value: Collection, version: int) -> Iterator[list[bytes]]:
     """Yields the commands that recreate a collection, without the key's TTL."""
     if isinstance(value, List):
         yield from _batches([b"RPUSH", key], zip(value))
@@ -90,10 +89,10 @@ def commands_for(
         if isinstance(value, ExpiringHash):
             for field, at_ms in value.expiries.items():
                 yield [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]
-    elif is_large(value) and can_split(value):
+    elif isinstance(value, Stream) and is_large(value) and can_split(value):
         yield from stream_commands(key, value, version)
     else:
-        # Only RESTORE can recreate a stream's group counters and the ids of its deleted entries.
+        # Only RESTORE can recreate a declared type, or a stream's group counters and deleted ids.
         yield [b"RESTORE", key, b"0", dump.dump(value, version=version)]
 
 

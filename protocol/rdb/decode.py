@@ -17,6 +17,7 @@ from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import codes, foreign, producers, versions
 from starling.protocol.rdb.errors import CorruptPayload, UnsupportedType
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
+from starling.protocol.rdb.module_data import read_fields, read_id
 from starling.protocol.rdb.packed import read_intset, read_listpack
 from starling.protocol.rdb.records import (
     FIELD_EXPIRY_MAX_MS,
@@ -30,6 +31,7 @@ from starling.protocol.rdb.records import (
 from starling.protocol.rdb.source import Source, open_payload
 from starling.protocol.rdb.streams import attach_producers, read_stream
 from starling.protocol.rdb.templates import Templates, read_template_hash
+from starling.protocol.value_types import DeclaredValue, declared_type
 
 _U64: Final = Struct("<Q")
 
@@ -69,7 +71,7 @@ def has_producers(source: Source) -> bool:
 def is_empty(record: Record) -> bool:
     """Returns whether the record is an empty collection, which Redis does not store."""
     match record:
-        case bytes() | StreamRecord():
+        case bytes() | DeclaredValue() | StreamRecord():
             return False
         case ListRecord(items):
             return not items
@@ -92,6 +94,16 @@ def read_record(source: Source, kind: int, templates: Templates | None = None) -
         raise UnsupportedType(name)
     what = "pre-release module" if kind == codes.MODULE_PRE_GA else "unknown"
     raise CorruptPayload(f"Unsupported: {what} value (type {kind})")
+
+
+def _module_value(source: Source) -> DeclaredValue:
+    start = source.position
+    name, version = read_id(source)
+    declared = declared_type(name, version)
+    if declared is None:
+        source.position = start
+        raise UnsupportedType(foreign.skip_value(source, codes.MODULE_2))
+    return declared.load(version, [*read_fields(source)])
 
 
 def _distinct(members: list[bytes], what: str) -> list[bytes]:
@@ -214,6 +226,7 @@ _READERS: Final[dict[int, Callable[[Source], Record]]] = {
     codes.ZSET: _text_scores,
     codes.HASH: lambda source: _hash(source.strings(2 * source.count(2)), "hashtable"),
     codes.ZSET_2: _binary_scores,
+    codes.MODULE_2: _module_value,
     codes.HASH_ZIPMAP: lambda source: _hash(read_zipmap(source.string()), "listpack"),
     codes.LIST_ZIPLIST: lambda source: ListRecord(read_ziplist(source.string())),
     codes.SET_INTSET: lambda source: SetRecord(read_intset(source.string()), "intset"),

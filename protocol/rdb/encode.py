@@ -36,6 +36,7 @@ from starling.protocol.rdb.records import (
 )
 from starling.protocol.rdb.streams import detach_producers, stream_kind, write_stream, write_stream_in_steps
 from starling.protocol.rdb.writer import Writer
+from starling.protocol.value_types import DeclaredValue
 
 _U64: Final = Struct("<Q")
 
@@ -162,6 +163,8 @@ def record_type(record: Record, version: int) -> int:
             return codes.ZSET_LISTPACK if _is_listpack(record) else codes.ZSET_2
         case StreamRecord():
             return stream_kind(record, version)
+        case DeclaredValue():
+            return record.rdb_type(version)
 
 
 def _is_listpack(record: HashRecord | SortedSetRecord) -> bool:
@@ -193,6 +196,8 @@ def write_record(writer: Writer, record: Record) -> None:
             _sorted_set(writer, members, is_listpack=_is_listpack(record))
         case StreamRecord():
             write_stream(writer, record, stream_kind(record, writer.version))
+        case DeclaredValue():
+            record.write_rdb(writer)
 
 
 def _quicklist(writer: Writer, record: ListRecord) -> None:

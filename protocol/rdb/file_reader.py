@@ -31,6 +31,7 @@ from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.streams import attach_producers
 from starling.protocol.rdb.templates import Templates, read_template
+from starling.protocol.value_types import declared_type
 
 BUFFERED_BYTES_MAX = 500_000
 """A value that is still incomplete after this many bytes is read as it arrives, which is slower."""
@@ -58,7 +59,7 @@ class FileReader:
 
     A key whose type Starling cannot hold raises UnsupportedKey. If `on_unsupported` is given, it receives
     that error instead, and the key is skipped if its layout is known. Module data that belongs to no key is
-    always skipped, and its type names are collected in `skipped_modules`.
+    always skipped, and `skipped_modules` collects its type names. Declared types have no use for theirs.
 
     `importing_slots` lists the slots that an atomic slot migration was still importing. The keys in them are
     incomplete copies of another shard's keys, and are skipped unless `keeps_importing` is set.
@@ -235,7 +236,7 @@ class FileReader:
                 source.length()
             elif code > _LAST_COMMON and foreign.new_type_name(code, self.version):
                 raise self._unknown(source, code)
-            elif metadata or (code in _FOREIGN and foreign.is_foreign(code, self.version)):
+            elif metadata or (code in _FOREIGN and foreign.is_foreign_key(source, code)):
                 self._refuse(source, code, metadata)
                 return None
             elif self._skips_values:
@@ -271,8 +272,9 @@ class FileReader:
 
     def _refuse(self, source: Source, kind: int, metadata: str) -> None:
         """Reports a key that Starling cannot hold, because of its type or of the module `metadata` on it."""
+        is_foreign = foreign.is_foreign_key(source, kind)
         key, name = source.string(), metadata
-        if foreign.is_foreign(kind, self.version):
+        if is_foreign:
             name = foreign.skip_value(source, kind)
         else:
             _skip_value(source, kind, self.templates)
@@ -322,7 +324,8 @@ class FileReader:
                 read_template(source, self.templates)
             case codes.MODULE_AUX:
                 name = foreign.skip_module_aux(source)
-                if name not in self.skipped_modules and len(self.skipped_modules) < _MODULES_MAX:
+                is_new = name not in self.skipped_modules and declared_type(name) is None
+                if is_new and len(self.skipped_modules) < _MODULES_MAX:
                     self.skipped_modules.append(name)
             case codes.FUNCTION_PRE_GA:
                 raise UnsupportedPayload("Unsupported: pre-release functions")
@@ -371,6 +374,8 @@ def _skip_value(source: Source, kind: int, templates: Templates) -> None:
         for _ in range(source.length()):
             source.length()
             source.skip_string()
+    elif kind == codes.MODULE_2:
+        foreign.skip_value(source, kind)
     else:
         read_record(source, kind, templates)
 

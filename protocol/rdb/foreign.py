@@ -5,26 +5,35 @@ Module data describes its own layout, so it can be skipped without the module.
 
 from __future__ import annotations
 
-from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
 from starling.protocol.rdb import codes, versions
 from starling.protocol.rdb.errors import CorruptPayload
-from starling.protocol.rdb.streams import Source
+from starling.protocol.rdb.module_data import read_id, skip_fields, unpack_name
+from starling.protocol.rdb.source import Source
+from starling.protocol.value_types import declared_type
 
-_NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
-_MODULE_VERSION_BITS: Final = 10
-_END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
 _MAY_BE_IGNORED: Final = 1
 _ARRAY_NUMBERS: Final = (1, 2)
 _ARRAY_STRINGS: Final = (0, 3)
 
 
 def is_foreign(kind: int, version: int) -> bool:
-    """Whether `kind` is a valid type, in this RDB version, that Starling cannot hold."""
+    """Whether `kind` is a valid type in this RDB version that Starling cannot hold unless it is declared."""
     if kind == codes.ARRAY:
         return versions.REDIS_8_8 <= version < versions.VALKEY_9
     return kind == codes.MODULE_2
+
+
+def is_foreign_key(source: Source, kind: int) -> bool:
+    """Like is_foreign(), but looks ahead to see whether a declared type can load the next key."""
+    if kind != codes.MODULE_2:
+        return is_foreign(kind, source.version)
+    start = source.position
+    source.skip_string()
+    name, version = read_id(source)
+    source.position = start
+    return declared_type(name, version) is None
 
 
 def new_type_name(kind: int, version: int) -> str:
@@ -53,8 +62,10 @@ def skip_value(source: Source, kind: int) -> str:
     if kind == codes.ARRAY:
         _skip_array(source)
         return "array"
-    name = _module_name(source)
-    _skip_module_data(source)
+    name, version = read_id(source)
+    skip_fields(source)
+    if declared_type(name) is not None:
+        return f"{name} (encoding version {version})"
     return name if name == "vectorset" else f"{name} (module)"
 
 
@@ -74,8 +85,8 @@ def _skip_array(source: Source) -> None:
 
 def skip_module_aux(source: Source) -> str:
     """Skips module data that belongs to no key, such as search index definitions. Returns its type name."""
-    name = _module_name(source)
-    _skip_module_data(source)
+    name, _ = read_id(source)
+    skip_fields(source)
     return name
 
 
@@ -87,27 +98,7 @@ def skip_key_metadata(source: Source) -> str:
     required = ""
     for _ in range(source.length()):
         spec = int.from_bytes(source.take(4), "little")
-        _skip_module_data(source)
+        skip_fields(source)
         if not spec & _MAY_BE_IGNORED:
-            required = f"{_name(spec >> 8, 4)} (module metadata)"
+            required = f"{unpack_name(spec >> 8, 4)} (module metadata)"
     return required
-
-
-def _module_name(source: Source) -> str:
-    return _name(source.length() >> _MODULE_VERSION_BITS, 9)
-
-
-def _name(bits: int, characters: int) -> str:
-    return "".join(_NAME_CHARACTERS[bits >> 6 * shift & 63] for shift in reversed(range(characters)))
-
-
-def _skip_module_data(source: Source) -> None:
-    while (opcode := source.length()) != _END:
-        if opcode in (_SIGNED, _UNSIGNED):
-            source.length()
-        elif opcode in (_FLOAT, _DOUBLE):
-            source.take(4 if opcode == _FLOAT else 8)
-        elif opcode == _STRING:
-            source.string()
-        else:
-            raise CorruptPayload(f"unknown opcode {opcode} in module data")

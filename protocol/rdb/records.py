@@ -11,10 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.versions import REDIS_7_0
+
+if TYPE_CHECKING:
+    from starling.protocol.value_types import DeclaredValue
 
 RDB_VERSION: Final = REDIS_7_0
 """The RDB version that Starling writes unless the reader is known to be a newer server."""
@@ -118,4 +121,7 @@ class StreamRecord:
     was_damaged: bool = False
 
 
-Record: TypeAlias = bytes | ListRecord | SetRecord | HashRecord | SortedSetRecord | StreamRecord
+Record: TypeAlias = (
+    "bytes | ListRecord | SetRecord | HashRecord | SortedSetRecord | StreamRecord | DeclaredValue"
+)
+"""A value of a declared type is its own record."""

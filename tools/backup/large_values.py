@@ -24,6 +24,7 @@ from starling.protocol.rdb.records import (
     StreamRecord,
 )
 from starling.protocol.stream_id import format_id
+from starling.protocol.value_types import DeclaredValue
 from starling.tools.admin.client import AdminError, ServerError, as_dict
 from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.backup import values
@@ -73,6 +74,11 @@ def temporary_name(key: bytes) -> bytes:
     """Returns a name in the key's slot. It starts with the key, so that ACL key patterns cover it."""
     slot = key_slot(key)
     return next(name for n in count() if key_slot(name := b"%b:starling-restore:%d" % (key, n)) == slot)
+
+
+def needs_pieces(record: Record, weight: int) -> bool:
+    """Whether a value is written with several commands. A declared type has only RESTORE."""
+    return weight > LARGE_BYTES and not isinstance(record, DeclaredValue)
 
 
 def stream_frame(stream: StreamRecord, target: Target) -> bytes:
@@ -239,6 +245,7 @@ def _length(piece: Record) -> int:
             return len(items)
         case StreamRecord():
             return sum(node.live_count for node in piece.nodes)
+    raise AssertionError("a value of a declared type has no pieces")
 
 
 def _pair_bytes(pair: tuple[bytes, bytes]) -> int:

@@ -21,7 +21,7 @@ from starling.tools.admin.nodes.preflight import denials
 from starling.tools.backup import values
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.large_key import LargeKey
-from starling.tools.backup.large_values import LARGE_BYTES, LargeTransfer, LargeValue
+from starling.tools.backup.large_values import LargeTransfer, LargeValue, needs_pieces
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.router import Request, Sender
 from starling.tools.backup.survey import Survey
@@ -157,12 +157,14 @@ class Passes:
                 yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
                 continue
             record = key.record
+            if self._target.missing_type(record):
+                continue
             if type(record) is HashRecord and record.expiries:
                 record = key.record = values.without_expired_fields(record, now_ms)
                 if not record.fields:
                     continue
             size = len(record) if type(record) is bytes else values.weight(record)
-            if size > LARGE_BYTES:
+            if needs_pieces(record, size):
                 yield LargeValue(
                     key.database, key.key, key.expire_ms, partial(_one_piece, record), self._usage(key)
                 )

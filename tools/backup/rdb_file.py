@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, BinaryIO, TypeAlias
 
+import starling.cluster.store.values.types  # noqa: F401 - importing it declares the value types
 from starling.protocol.checksum import crc64
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb import codes, versions

@@ -91,7 +91,7 @@ def restore(
         ),
     ] = None,
     skip_unsupported: Annotated[
-        bool, typer.Option("--skip-unsupported", help="Leave out keys of module types and arrays.")
+        bool, typer.Option("--skip-unsupported", help="Leave out keys whose type cannot be restored.")
     ] = False,
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")

@@ -14,7 +14,7 @@ from starling.tools.backup.duplicates import Duplicates
 from starling.tools.backup.functions import Libraries, library_name
 from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.backup.large_key import LargeKey
-from starling.tools.backup.large_values import LARGE_BYTES, piece_commands, stream_frame
+from starling.tools.backup.large_values import LARGE_BYTES, needs_pieces, piece_commands, stream_frame
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import UnreadableFileError
 from starling.tools.backup.target import Target
@@ -88,6 +88,9 @@ class Survey:
             if isinstance(key, UnsupportedKey):
                 self.unsupported.add(key.database, key.key, key.type_name)
                 continue
+            if type(key) is KeyRecord and (name := self._target.missing_type(key.record)):
+                self.unsupported.add(key.database, key.key, f"{name}, which the target lacks")
+                continue
             if key.expire_ms and key.expire_ms <= now_ms:
                 self.expired += 1
                 continue
@@ -144,7 +147,7 @@ class Survey:
         return ""
 
     def _add_commands(self, key: KeyRecord | LargeKey, piece: Record) -> None:
-        if isinstance(key, KeyRecord) and values.weight(piece) <= LARGE_BYTES:
+        if isinstance(key, KeyRecord) and not needs_pieces(piece, values.weight(piece)):
             self.commands.update(values.commands(key))
         else:
             self.has_large_values = True

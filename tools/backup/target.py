@@ -8,13 +8,16 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from starling.protocol.rdb import versions
+from starling.protocol.rdb.records import Record
+from starling.protocol.value_types import DECLARED
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.common.units import show_bytes
-from starling.tools.admin.migration.retry import UnstableClusterError
+from starling.tools.admin.migration.retry import UnstableClusterError, await_target
 from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.preflight import reply_limit, request_limit
 from starling.tools.backup.layout import Layout, Nodes
+from starling.tools.output import say
 
 _REDIS_VERSIONS = (
     ((8, 8), versions.REDIS_8_8),
@@ -33,6 +36,7 @@ class Target:
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
+        self._is_missing: dict[bytes, bool] = {}
         self.layout = nodes.layout()
         clients = self.primaries(self.layout)
         if not clients:
@@ -66,6 +70,17 @@ class Target:
         layout = layout or self._nodes.layout()
         shards = layout.serving if self._nodes.is_managed else layout.shards
         return [self._nodes.client(shard.primary) for shard in shards]
+
+    def missing_type(self, record: Record) -> str:
+        """Returns the name of a value's type if a primary is known to lack it, and otherwise ""."""
+        declared = DECLARED.get(type(record))
+        if declared is None:
+            return ""
+        if declared.name not in self._is_missing:
+            request = ("COMMAND", "INFO", declared.command)
+            replies = await_target(lambda: [each.pipeline([request])[0] for each in self.primaries()], say)
+            self._is_missing[declared.name] = [None] in replies
+        return declared.name.decode() if self._is_missing[declared.name] else ""
 
     def count_keys(self) -> int:
         return sum(sum(database_sizes(client).values()) for client in self.primaries())

@@ -22,6 +22,7 @@ from starling.protocol.rdb.records import (
     SortedSetRecord,
     StreamRecord,
 )
+from starling.protocol.value_types import DeclaredValue
 from starling.tools.admin.client import ServerError, as_dict
 from starling.tools.backup.router import Request
 
@@ -47,6 +48,8 @@ def elements(record: Record) -> Iterator[bytes]:
             return (member for member, _ in members)
         case StreamRecord():
             return (item for node in record.nodes for _, items in node.entries() for item in items)
+        case DeclaredValue():
+            return iter((dump_payload(record, compress=False),))  # It can only be sent whole.
 
 
 def weight(record: Record) -> int:
@@ -159,11 +162,13 @@ def _same_value(record: Record, replies: Sequence[Any], now_ms: int) -> bool:
             return set(found) == set(members)
         case SortedSetRecord(members):
             return [*zip(found[::2], map(float, found[1::2]), strict=True)] == members
-        case StreamRecord():
+        case StreamRecord() | DeclaredValue():
             try:
                 other = parse_payload(found or b"")
             except CorruptPayload:
                 return False
+            if isinstance(record, DeclaredValue):
+                return type(other) is type(record) and record.value_type().matches(record, other)
             return isinstance(other, StreamRecord) and _stream_content(other) == _stream_content(record)
 
 

@@ -28,7 +28,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.scan import SLOT_BITS
-from starling.cluster.store.values.types import TYPE_NAMES
+from starling.cluster.store.values.types import type_named
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.resp.types import Reply
 
@@ -61,7 +61,7 @@ def clusterscan(ctx: Context, cursor: bytes, *args: bytes) -> Reply:
     core = core_of(ctx)
     others, only_slot = _split_slot_option(args)
     options = scan_options(others, takes_type=True)
-    if options.kind is not None and options.kind not in TYPE_NAMES:
+    if options.kind is not None and type_named(options.kind) is None:
         raise CommandError(b"ERR unknown type name '%b'" % c_string(options.kind))
     pattern_slot = None if options.pattern is None else slot_of_pattern(options.pattern)
     if only_slot is not None and pattern_slot is not None and pattern_slot != only_slot:

@@ -155,7 +155,9 @@ def touch(ctx: Context, *keys: bytes) -> Reply:
 def type_(ctx: Context, key: bytes) -> Reply:
     """Returns the type of a key's value."""
     entry = lookup_no_touch(ctx, key)
-    return _TYPE_REPLIES[b"none" if entry is None else type_of(entry)]
+    name = b"none" if entry is None else type_of(entry)
+    reply = _TYPE_REPLIES.get(name)
+    return Status(name) if reply is None else reply
 
 
 @command(

@@ -7,6 +7,7 @@ from starling.cluster.commands.keys.generic import lookup_no_touch, type_of
 from starling.cluster.commands.keys.pattern_slot import slot_of_pattern
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
+from starling.cluster.store.values.types import type_named
 from starling.protocol.glob import cached_glob
 from starling.protocol.keyslot import SLOTS
 from starling.protocol.resp.types import Reply
@@ -77,6 +78,7 @@ def filter_scanned(ctx: Context, found: list[bytes], options: ScanOptions) -> li
     kind = options.kind
     if kind is None:
         return [key for key in found if not ctx.db.expiry.count or ctx.db.peek(key) is not None]
+    kind = type_named(kind)
     kept: list[Reply] = []
     for key in found:
         entry = lookup_no_touch(ctx, key)  # TYPE counts as a keyspace hit or miss

@@ -13,9 +13,9 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.server.shared.entries import ACL_SAVED_BY, credentials, user_value
 from starling.cluster.session.acl.rules import (
-    CATEGORIES,
     channels_text,
     commands_text,
+    every_category,
     every_command,
     keys_text,
 )
@@ -169,9 +169,9 @@ def acl_cat(ctx: Context, *name: bytes) -> Reply:
     if len(name) > 1:
         raise wrong_subcommand(ctx)
     if not name:
-        return [category.encode() for category in CATEGORIES]
+        return [category.encode() for category in every_category()]
     category_name = name[0].lower().decode(errors="replace")
-    if category_name not in CATEGORIES:
+    if category_name not in every_category():
         raise CommandError(b"ERR Unknown category '%b'" % name[0])
     return [spec.name.encode() for spec in every_command() if category_name in spec.categories]
 

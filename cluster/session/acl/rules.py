@@ -12,13 +12,14 @@ from typing import Final
 from starling.cluster.session.acl.absent import ABSENT_CATEGORIES, is_absent_command
 from starling.cluster.session.acl.selector import ANY, READ, WRITE, Selector
 from starling.cluster.spec.command import COMMANDS, CommandSpec
+from starling.protocol.value_types import declared_categories
 
 CATEGORIES: Final = (
     *("keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog"),
     *("geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection"),
     *("transaction", "scripting"),
 )
-"""The ACL categories, in the order in which ACL CAT lists them."""
+"""Redis's own ACL categories, in the order in which ACL CAT lists them."""
 
 SYNTAX: Final = "Syntax error"
 UNKNOWN: Final = "Unknown command or category name in ACL"
@@ -41,6 +42,10 @@ class RuleSyntaxError(RuleError):
 
 class UnknownNameError(RuleError):
     """An ACL rule names a command or category that does not exist."""
+
+
+def every_category() -> list[str]:
+    return [*CATEGORIES, *declared_categories()]
 
 
 def every_command() -> Iterator[CommandSpec]:
@@ -111,7 +116,7 @@ def _add_channel(selector: Selector, pattern: bytes) -> None:
 def _set_category(selector: Selector, name: str, allowed: bool) -> None:
     if name in ABSENT_CATEGORIES:
         return
-    if name not in CATEGORIES:
+    if name not in every_category():
         raise UnknownNameError(UNKNOWN)
     for spec in every_command():
         if name in spec.categories:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from sys import getsizeof
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeAlias
+
+from starling.protocol.value_types import DeclaredValue
 
 STEP_ELEMENTS: Final = 500
 """Keys or elements freed per step. A collection no larger than this is freed immediately."""
@@ -24,13 +26,16 @@ def shrink_dict(members: dict[Any, Any], spare_bytes: int = _SMALL_BYTES) -> Non
         members.update(kept)
 
 
-class Freeable(Protocol):
+class _Shrinking(Protocol):
     """A deleted collection that can be freed in small steps: a LargeStorage or a Stream."""
 
     def __len__(self) -> int: ...
 
     def free_some(self, count: int) -> None:
         """Frees up to `count` elements. The collection must not be read afterwards."""
+
+
+Freeable: TypeAlias = _Shrinking | DeclaredValue
 
 
 class LargeStorage:

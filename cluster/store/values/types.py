@@ -12,8 +12,9 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.sparse_registers import EditableSketch
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.string import FloatResult, UnsharedInteger
+from starling.protocol.value_types import DECLARED, DeclaredValue
 
-Collection: TypeAlias = Hash | List | Set | SortedSet | Stream
+Collection: TypeAlias = Hash | List | Set | SortedSet | Stream | DeclaredValue
 Value: TypeAlias = bytes | bytearray | Collection
 """A stored value. A string is bytes, or a bytearray (encoding "raw") after APPEND or SETRANGE."""
 
@@ -35,4 +36,12 @@ TYPE_NAMES = frozenset(_TYPE_NAMES.values())
 
 def type_name(value: Value) -> bytes:
     """Returns the value's type name as the TYPE command reports it."""
-    return _TYPE_NAMES[value.__class__]  # not type(): a custom command may pass a proxy
+    name = _TYPE_NAMES.get(value.__class__)  # not type(): a custom command may pass a proxy
+    return DECLARED[value.__class__].name if name is None else name
+
+
+def type_named(lowered: bytes) -> bytes | None:
+    """Returns a type's name as TYPE spells it, or None if there is no such type."""
+    if lowered in TYPE_NAMES:
+        return lowered
+    return {each.name.lower(): each.name for each in DECLARED.values()}.get(lowered)

@@ -11,7 +11,7 @@ from typing import cast
 import pytest
 
 import starling.cluster.commands
-from starling.cluster.session.keyspace_events import CLASSES
+from starling.cluster.session.keyspace_events import event_classes
 from starling.protocol.resp.types import Push
 from tests.support.engine_harness import Client, EngineHarness
 
@@ -86,7 +86,7 @@ def test_every_event_that_a_command_names_has_a_class() -> None:
                 ):
                     named |= {leaf.value for leaf in _leaves(node) if isinstance(leaf.value, bytes)}
     assert {b"set", b"lpop", b"zadd", b"sinterstore"} <= named
-    assert named <= CLASSES.keys()
+    assert named <= event_classes().keys()
 
 
 def _leaves(call: ast.Call) -> list[ast.Constant]:

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.protocol.value_types import declared_categories
 from tests.parity.test_acl_processes import without_sanitize
 from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
@@ -34,6 +35,6 @@ def test_categories(oracle: Oracle) -> None:
         return set(ours), {each.text for each in oracle.call("ACL", "CAT", *args).children}
 
     ours, theirs = categories()
-    assert ours == theirs
+    assert ours == theirs | {name.encode() for name in declared_categories()}
     ours, theirs = categories("hyperloglog")
     assert ours == theirs

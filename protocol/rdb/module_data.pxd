@@ -1,0 +1,3 @@
+from starling.protocol.rdb.source cimport Source
+
+cpdef tuple read_id(Source source)

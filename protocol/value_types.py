@@ -1,0 +1,121 @@
+"""The one place to declare a value type beyond Redis's own. This is not a public interface.
+
+Clients and other servers see such a type as that of a Redis module. The declarations are kept in this
+lowest layer because the RDB code, the store, ACLs and the tools all read them. See docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple, Protocol
+
+from starling.protocol.rdb import codes
+from starling.protocol.rdb.module_data import Field, module_id, write_fields
+from starling.protocol.rdb.writer import Writer
+
+
+class Mover(Protocol):
+    """Moves single objects for active defragmentation. An object with a second reference stays in place."""
+
+    def move_item(self, items: list[Any], index: int) -> None: ...
+
+    def move_attribute(self, owner: object, name: str) -> None: ...
+
+    def is_spent(self) -> bool:
+        """Whether this step has done enough work."""
+
+
+class ValueType(NamedTuple):
+    """A declaration. Each function but `load` takes a value as its first argument."""
+
+    name: bytes
+    """The reply to TYPE, and the module type in RDB files. It has nine characters."""
+    rdb_version: int
+    """The encoding version of what `save` returns."""
+    readable_versions: tuple[int, ...]
+    category: str
+    """The group of its commands, and their ACL category."""
+    command: str
+    """A command by which the tools recognize a server that has the type."""
+    events: Sequence[bytes]
+    """Its keyspace events, which have the class `d`."""
+    load: Callable[[int, list[Field]], DeclaredValue]
+    """Builds a value from an encoding version and untrusted module data, or raises CorruptPayload."""
+    save: Callable[[Any], bytes]
+    """Returns the one string of its module data."""
+    copy: Callable[[Any], DeclaredValue]
+    digest: Callable[[Any], bytes]
+    """Returns what digests cover: all content, in a form that is the same on a primary and its replicas."""
+    matches: Callable[[Any, Any], bool]
+    """Whether the second value is what another server may return after it was given the first."""
+    size: Callable[[Any, int], Iterable[tuple[int, float]]]
+    """Estimates the allocations as (bytes, count), from so many samples. With 0, it measures them all."""
+    free: Callable[[Any, int], Iterator[bool]]
+    """Frees a deleted value, and yields True after about so many allocations."""
+    defragment: Callable[[Any, Mover, list[int]], bool]
+    """Does one step for a `root` that is not bytes, and returns whether that was the last.
+
+    It keeps its position in the list, which starts empty. The value may be another one by the next step.
+    """
+
+
+class DeclaredValue:
+    """The base class for the values of declared types. Its methods are those that the store calls on the
+    built-in collections.
+
+    `root` holds the whole content, so a subclass adds no attributes. While it is bytes, a forked child reads
+    it without writing to a shared page.
+    """
+
+    __slots__ = ("root",)
+
+    root: Any
+
+    def __len__(self) -> int:
+        """Estimates the number of allocations, at least 1, at once. A value with many is freed in steps."""
+        return 1
+
+    def value_type(self) -> ValueType:
+        return DECLARED[type(self)]
+
+    def copy(self) -> DeclaredValue:
+        return self.value_type().copy(self)
+
+    def encoding(self) -> str:
+        return "raw"
+
+    def exceeds(self, size: int) -> bool:
+        """Whether the value may have more than `size` bytes."""
+        return not isinstance(self.root, bytes) or len(self.root) > size
+
+    def rdb_type(self, _version: int) -> int:
+        return codes.MODULE_2
+
+    def write_rdb(self, writer: Writer) -> None:
+        for _ in self.write_in_steps(writer):
+            pass
+
+    def write_in_steps(self, writer: Writer) -> Iterator[None]:
+        declared = self.value_type()
+        writer.length(module_id(declared.name, declared.rdb_version))
+        return write_fields(writer, declared.save(self))
+
+
+DECLARED: dict[type, ValueType] = {}
+"""The declarations, by the class of their values. cluster/store/values/types.py imports them all."""
+
+
+def declare(kind: type[DeclaredValue], declared: ValueType) -> None:
+    DECLARED[kind] = declared
+
+
+def declared_type(name: str, version: int | None = None) -> ValueType | None:
+    """Finds a type by its name in an RDB file, unless it cannot read the given encoding version."""
+    for each in DECLARED.values():
+        if each.name == name.encode() and (version is None or version in each.readable_versions):
+            return each
+    return None
+
+
+def declared_categories() -> list[str]:
+    return [each.category for each in DECLARED.values()]
