@@ -93,10 +93,12 @@ __attribute__((cold)) static void __Pyx_AddTraceback(const char *, int, int, con
 
 FULLY_OPTIMIZED = (
     *CYTHON,
+    "starling.cluster.commands.json.",
     "starling.cluster.engine.",
     "starling.cluster.node.",
     "starling.cluster.replication.",
     "starling.cluster.server.aof_buffer",
+    "starling.cluster.store.json.",
     "starling.cluster.store.keyspace",
     "starling.cluster.store.random_keys",
     "starling.cluster.store.scan",

@@ -5,6 +5,7 @@ ran in no stage.
 from __future__ import annotations
 
 import json
+import os
 import re
 from collections import Counter, defaultdict
 from functools import cache
@@ -39,6 +40,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    if not os.environ.get("STARLING_MODULES_SERVER"):  # No package that CI can install has the modules.
+        items[:] = [item for item in items if not item.get_closest_marker("modules")]
     _limit_cases(items)
     for item in items:
         if is_slow := _is_slow(item):

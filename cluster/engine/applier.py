@@ -107,12 +107,12 @@ class Applier:
         server.statistics.unexpected_errors += 1
         server.replication.note_unpropagated_change()
         error = f"{argv[0][:64].decode(errors='replace')}: {reply.decode(errors='replace')}"
-        if kind := type_of_command(argv[0]):
+        is_unknown = server.runner.lookup_propagated(argv) is None
+        if is_unknown and (kind := type_of_command(argv[0])):
             error += f" (key {quote_key(b''.join(argv[1:2]))} has the unsupported type {kind})"
         server.host.log("warning", f"Failed to apply a command from the primary or the AOF: {error}")
         if server.loading or server.replication.primary is None:
             return
-        is_unknown = server.runner.lookup_propagated(argv) is None
         # A writable replica differs from its primary on purpose. Redis before 7.0 can replicate a script
         # that failed on the primary as well.
         if is_unknown or (server.options.replica_read_only and argv[0].upper() != b"EVAL"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.server.server import Server
+from starling.cluster.store.json.document import Document
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.hyperloglog import is_sketch
@@ -41,6 +42,8 @@ def _value(value: object, now_ms: int) -> object:
     if isinstance(value, (bytes, bytearray)):
         # As in Redis, PFCOUNT caches its result in a HyperLogLog's header even on a replica.
         return bytes(value[:8] + value[16:] if is_sketch(value) else value)
+    if isinstance(value, Document):
+        return {"json": value.text()}
     if isinstance(value, Set):
         return set(value)
     if isinstance(value, Hash):

@@ -48,7 +48,7 @@ def draw_history(seed: int) -> History:
     ]
     # Taking turns lets a few histories cover the whole command table.
     names = iter(random.sample(NAMES, len(NAMES)) * PHASES)
-    for group in random.sample([*FILLS, "stream", "stream", "hash"] * 2, PHASES):
+    for group in random.sample([*FILLS, "stream", "stream", "hash", "json"] * 2, PHASES):
         requests.focus_on(group)
         limit = random.choice((0, 0, 0, 0, 2000, 5000))
         start = f"SELECT 0; CONFIG SET maxmemory {limit}; DEBUG SET-ACTIVE-EXPIRE {random.randrange(2)}"

@@ -13,6 +13,7 @@ from tests.parity.compare import Command
 from tests.parity.drive import Family, name_of
 from tests.parity.test_families import families
 from tests.propagation.vocabulary import EXCLUDED, FILLS, SETTINGS, TEMPLATES, VALUES
+from tests.support.json_requests import KEYS, JsonRequests
 
 TAG = b"{06S}"
 """Keys with this tag are in slot 0."""
@@ -47,6 +48,7 @@ class Requests:
     def __init__(self, random: Random, *, has_one_slot: bool) -> None:
         self._random = random
         self._tag = TAG if has_one_slot else b""
+        self._json = JsonRequests(random.getrandbits(32))
         self.focus_on("string")
 
     def focus_on(self, group: str) -> None:
@@ -78,6 +80,8 @@ class Requests:
         group = "generic" if random.random() < 0.15 else self.group
         if share > 0.75:
             return self.named(random.choice(self._favorites))
+        if share > 0.55 and group == "json":
+            return [self._from_json_parity() for _ in range(3)]
         if share > 0.55:
             return [self._from_family(random.choice(_FAMILIES[group]))]
         return self.named(random.choice(_BY_GROUP[group]))
@@ -109,6 +113,11 @@ class Requests:
         for index in spec.key_positions(argv) if spec and spec.accepts_argc(len(argv)) else ():
             argv[index] = self._key() if argv[index] in family.keys else self._tag + argv[index]
         return tuple(argv)
+
+    def _from_json_parity(self) -> Command:
+        """Its paths fit its own documents, so those get the keys that other requests replace least often."""
+        keys = {KEYS[0]: b"json:c", KEYS[1]: b"json:d", b"{j}text": b"string:a"}
+        return tuple(self._tag + keys[arg] if arg in keys else arg for arg in self._json.request())
 
     # Requests from the declared syntax
 

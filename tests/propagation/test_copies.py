@@ -14,6 +14,7 @@ from random import Random
 import pytest
 
 from starling import IS_COMPILED
+from starling.cluster.commands.json.update import Update
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.server import Server
@@ -104,9 +105,16 @@ def late_expiry(monkeypatch) -> None:
     monkeypatch.setattr(Server, "paused", paused)
 
 
+@pytest.fixture
+def reordered_json_effects(monkeypatch) -> None:
+    """Propagates the changes of a JSON write in reverse, which matters only if they affect each other."""
+    effects = Update.effects
+    monkeypatch.setattr(Update, "effects", lambda update: effects(update)[::-1])
+
+
 @pure_python_only
 @pytest.mark.both_builds
-@pytest.mark.parametrize("fault", ["lost_write", "late_expiry"])
+@pytest.mark.parametrize("fault", ["lost_write", "late_expiry", "reordered_json_effects"])
 def test_a_fault_is_found(request, fault: str) -> None:
     request.getfixturevalue(fault)
     with pytest.raises(Differs):

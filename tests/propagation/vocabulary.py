@@ -7,6 +7,19 @@ request is sent: `@ms+20` and `@s+1` by a Unix time, and the others by an addres
 from __future__ import annotations
 
 _TEXTS = "1 2 3 7 -5 1.5 0.1 a b c v '' 9223372036854775807 " + "long" * 20
+_RECORD = '{"a":[1,[2,3],{"a":[4],"n":0.1}],"ab":true,"n":2,"s":"x","o":{"n":7,"s":"é","t":false}}'
+_RECORDS = ",".join([_RECORD] * 14)
+_MEMBERS = ",".join(f'"member{number}":{number}' for number in range(100))
+# Above 1 kB, a path splits a document. Reads do so too, so that the copies differ in their encodings.
+_DOCUMENTS = f'{_RECORD} {_RECORD} {{"a":[{_RECORDS}],"n":1,"s":""}} {{{_MEMBERS},{_RECORD[1:]}'
+_PATHS = (
+    "$ $.a .a $.n n $.s $.o $.ab $.new $.member50 $.a[0] $.a[-1].a $.a[1:] $.* $.a[*].*"
+    # These can match a value twice, or one inside another.
+    ' $..a $..a $..n $..s $..* $..* ..a $..[0] $.a[1,1,0] $["a","ab","n","n"]'
+    # A write to these reaches the replicas as one command per match, or as the whole document.
+    ' $.a[?(@.n>0)] $.a[?(@.n<$.n||@.ab)].* $..[?(@>1)] $..[?(@=~"^x")] $..[?(@.a)].a'
+    " $[?(@==true)] $..[?(@[0])]"
+)
 
 VALUES = {
     name: values
@@ -25,7 +38,7 @@ VALUES = {
         "slot": "0 9000",
         "cursor": "0",
         "pattern library-name-pattern prefix": "* *a",
-        "type": "string hash",
+        "type": "string hash ReJSON-RL",
         "start stop min max": "0 1 2 -1 (1 -inf +inf - + [a (c",
         "lowerbound upperbound": "-5 0 3 100",
         "ifdeq-digest ifdne-digest": "65cd25028f98f158 0000000000000000",
@@ -51,6 +64,11 @@ VALUES = {
         "endpoint-type": "none",
         "metric": "key-count",
         "node-id": "@primary-id",
+        "document": _DOCUMENTS,
+        "json:path": _PATHS,
+        "json:value": f'1 0.1 true null "x" [] [1,[2]] {{"a":null,"n":3}} {{"a":[5]}} "{"long" * 270}" [1,',
+        "suffix": f'"y" "\\u00e9\\n" "{"long" * 100}"',
+        "indent newline space": "'' _",
     }.items()
     for name in names.split()
 }
@@ -93,6 +111,12 @@ TEMPLATES = {
         for options in ("COUNT 2", "NOACK", "BLOCK 20", "CLAIM 0", "CLAIM 10 BLOCK 50", "MAXCOUNT 1")
         for streams in ("<key> >", "<key> <id>", "<key> <key> > >")
     ],
+    "json.numincrby": ["JSON.NUMINCRBY <key> <json:path> <double>"],
+    "json.nummultby": ["JSON.NUMMULTBY <key> <json:path> <double>"],
+    "json.numpowby": ["JSON.NUMPOWBY <key> <json:path> <double>"],
+    "json.strappend": ["JSON.STRAPPEND <key> <json:path> <suffix>"],
+    "json.arrpop": ["JSON.ARRPOP <key> <json:path>", "JSON.ARRPOP <key> <json:path> <integer>",
+                    "HELLO 3; JSON.ARRPOP <key> FORMAT EXPAND <json:path> <integer>"],
     "cluster|meet": ["CLUSTER MEET 10.0.0.1 7000"],
     "cluster|addslots": ["CLUSTER ADDSLOTS 9000"],
     "cluster|addslotsrange": ["CLUSTER ADDSLOTSRANGE 9000 9001"],
@@ -130,6 +154,7 @@ FILLS = {
     "hash": "HSET <key> f 1 g <value>; HSETEX <key> PX <ms> FIELDS 1 <field> <integer>",
     "stream": "XGROUP CREATE <key> g 0 MKSTREAM; XADD <key> 1-* f v; XADD <key> 1-* f v; XADD <key> 2-* f v;"
     " XREADGROUP GROUP g <consumer> COUNT 2 STREAMS <key> >",
+    "json": "JSON.SET <key> $ <document>; JSON.SET <key> $ <document> NX",
 }
 """For each command group that has a data type, requests that give its other commands something to work on."""
 

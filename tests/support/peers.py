@@ -33,3 +33,8 @@ def peer_program(peer: str, program: str = "server") -> str:
             pytest.fail(f"STARLING_REQUIRE_PEERS=1, but {path} is missing")
         pytest.skip(NO_PEER)
     return str(path)
+
+
+def modules_program() -> str:
+    """Returns the path of a redis-server that has the JSON module, or skips the test."""
+    return os.environ.get("STARLING_MODULES_SERVER") or pytest.skip("STARLING_MODULES_SERVER is not set")

@@ -55,6 +55,15 @@ _FORMS = {
     "small-set": "with a small set",
 }
 """The parts of a command's ID that its keywords and its data do not explain."""
+_JSON_FORMS = {
+    "whole": "of the root",
+    "member": "of a member",
+    "first": "of a member, averaged with the JSON.SET of the root before it",
+    "filter": "with a filter",
+    "descent": "with recursive descent",
+    "new": "after JSON.SET",
+    "visited": "after path commands",
+}
 _WORKLOADS = {
     "set": "SET",
     "get": "GET",
@@ -164,7 +173,13 @@ def _subject(row_id: str) -> str:
         return _SUBJECTS[row_id]
     if row_id in _CASES:
         return _command(_CASES[row_id], parts)
-    return _FAMILIES[family](*parts)
+    return _json(family, *parts) if family.startswith("json.") else _FAMILIES[family](*parts)
+
+
+def _json(name: str, *parts: str) -> str:
+    subject = "memory" if name == "json.memory" else name.upper().replace("-", " ")
+    size = re.sub(r"\D+", lambda unit: {"b": " B", "kb": " kB", "mb": " MB"}[unit[0]], parts[-1])
+    return f"{' '.join((subject, *(_JSON_FORMS[part] for part in parts[:-1])))}, on documents of {size}"
 
 
 def _command(case: Case, parts: list[str]) -> str:

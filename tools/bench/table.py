@@ -67,4 +67,4 @@ def _ratio(value: float | None) -> str:
 
 def line(of: Cells) -> str:
     """Formats a line of the table for the terminal."""
-    return f"{of[0]:<58}{''.join(f'{cell:>14}' for cell in of[1:])}".rstrip()
+    return f"{of[0]:<58}{''.join(f' {cell:>13}' for cell in of[1:])}".rstrip()

@@ -111,8 +111,8 @@ class StreamRouter:
         if len(slots) == 1 or not self._is_sharded:
             self._add(slots.pop(), database, argv)
         else:
-            for key, part in zip(keys, _split(name, argv, keys), strict=True):
-                self._add(key_slot(key), database, part)
+            for part in _split(name, argv, keys):
+                self._add(key_slot(part[1]), database, part)
 
 
 def _keys(name: bytes, argv: list[bytes]) -> list[bytes]:
@@ -144,6 +144,12 @@ def _split(name: bytes, argv: list[bytes], keys: list[bytes]) -> list[list[bytes
     if name == b"msetex":
         options = [each for each in argv[2 + 2 * len(keys) :] if each.lower() not in (b"nx", b"xx")]
         return [[b"SET", key, value, *options] for key, value in zip(keys, argv[3::2], strict=False)]
+    if name == b"json.mset":
+        # A key's paths stay together, because they all refer to the document as it was before the command.
+        by_key = {key: [argv[0]] for key in keys}
+        for at in range(1, len(argv), 3):
+            by_key[argv[at]] += argv[at : at + 3]
+        return [*by_key.values()]
     raise _refusal(argv, keys, _NEEDS_ONE_SLOT)
 
 

@@ -12,6 +12,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.spec.modules import MODULE_LIST
 from starling.cluster.spec.version import REDIS_VERSION
 from starling.protocol.resp.types import OK, PONG, Reply, Status
 
@@ -130,7 +131,7 @@ def greet(ctx: Context, args: tuple[bytes, ...], *, needs_login: bool) -> dict[b
         b"id": session.id,
         b"mode": b"cluster" if ctx.shows_cluster() else b"standalone",
         b"role": b"master" if ctx.server.replication.primary is None or session.origin.router else b"replica",
-        b"modules": [],
+        b"modules": [] if session.origin.is_sentinel else MODULE_LIST,
         **({b"availability_zone": zone.encode(errors="surrogateescape")} if zone else {}),
     }
 

@@ -1,6 +1,6 @@
 """The INFO command, with the same sections and field names as Redis.
 
-Fields for mechanisms that Starling lacks, such as modules and I/O threads, are constant.
+Fields for mechanisms that Starling lacks, such as module forks and I/O threads, are constant.
 docs/reference/monitoring.md lists them.
 """
 
@@ -17,6 +17,7 @@ from starling.cluster.server.info_text import InfoText, fixed
 from starling.cluster.server.latency import percentiles_usec
 from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command
+from starling.cluster.spec.modules import MODULE_OF_GROUP
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import FORM
@@ -25,6 +26,10 @@ from starling.protocol.resp.types import Reply, Verbatim
 Fields = dict[str, str | int]
 
 _ARCH_BITS = sys.maxsize.bit_length() + 1
+_MODULES = [
+    f"name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[handle-io-errors]"
+    for name, version in MODULE_OF_GROUP.values()
+]
 _FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
 """Replaces the characters that would break the INFO format if they appeared in a field name."""
 
@@ -416,8 +421,9 @@ def _debug(ctx: Context, out: InfoText) -> None:
     out.add("allocator_frag_bytes_lua", 0)
 
 
-def _modules(_ctx: Context, _out: InfoText) -> None:
-    """Starling has no modules."""
+def _modules(_ctx: Context, out: InfoText) -> None:
+    for text in _MODULES:
+        out.add("module", text)
 
 
 Sections = dict[str, tuple[str, Callable[..., None]]]

@@ -9,6 +9,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.session.acl.rules import CATEGORIES
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec, KeySpec, command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.spec.modules import MODULE_OF_GROUP
 from starling.cluster.spec.syntax import Argument
 from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Reply, SetReply, Status
@@ -20,9 +21,9 @@ LOOKED_UP = "O(N) where N is the number of commands to look up."
 ALL_COMMANDS = "O(N) where N is the number of commands."
 
 FLAG_ORDER = (
-    *("write", "readonly", "denyoom", "admin", "pubsub", "noscript", "blocking", "loading", "stale"),
-    *("skip_monitor", "skip_slowlog", "asking", "fast", "no_auth", "no_mandatory_keys", "no_async_loading"),
-    *("no_multi", "movablekeys", "allow_busy"),
+    *("write", "readonly", "denyoom", "module", "admin", "pubsub", "noscript", "blocking", "loading"),
+    *("stale", "skip_monitor", "skip_slowlog", "asking", "fast", "no_auth", "no_mandatory_keys"),
+    *("no_async_loading", "no_multi", "movablekeys", "allow_busy"),
 )
 KEY_NUMBER_FIELDS = {"range": ("lastkey", "keystep", "limit"), "keynum": ("keynumidx", "firstkey", "keystep")}
 
@@ -83,7 +84,7 @@ def _filter(args: tuple[bytes, ...]) -> Callable[[CommandSpec], bool]:
         raise CommandError(SYNTAX)
     kind, value = args[1].upper(), args[2].lower()
     if kind == b"MODULE":
-        return lambda _: False
+        return lambda spec: bool(value) and _module(spec).lower() == value
     if kind == b"ACLCAT":
         return lambda spec: value.decode(errors="replace") in spec.categories
     if kind == b"PATTERN":
@@ -136,6 +137,11 @@ def _specs(ctx: Context) -> dict[bytes, CommandSpec]:
     return SENTINEL_COMMANDS if ctx.session.origin.is_sentinel else ctx.server.runner.specs()
 
 
+def _module(spec: CommandSpec) -> bytes:
+    """Returns the name of the module that has this command in Redis, or b""."""
+    return MODULE_OF_GROUP[spec.group].name.encode() if spec.group in MODULE_OF_GROUP else b""
+
+
 def _find(ctx: Context, name: bytes) -> CommandSpec | None:
     """Finds a command or subcommand by a name such as "get" or "config|get"."""
     parts = name.lower().split(b"|")
@@ -164,6 +170,8 @@ def describe(spec: CommandSpec) -> Reply:
     flags = set(spec.flags)
     if spec.is_movable:
         flags.add("movablekeys")
+    if _module(spec):
+        flags.add("module")
     return [
         spec.name.encode(),
         spec.arity,
@@ -232,6 +240,8 @@ def document(spec: CommandSpec) -> Reply:
         b"group": spec.group.encode(),
         b"complexity": spec.complexity.encode(),
     }
+    if module := _module(spec):
+        fields |= {b"group": b"module", b"module": module}
     if spec.doc_flags:
         fields[b"doc_flags"] = _statuses(spec.doc_flags)
     if spec.deprecated_since:

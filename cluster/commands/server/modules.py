@@ -1,4 +1,4 @@
-"""The MODULE subcommands. Starling cannot load Redis modules, but many tools call MODULE LIST.
+"""The MODULE subcommands. Starling cannot load Redis modules, but lists those that it has built in.
 
 Source: https://redis.io/docs/latest/commands/module-list/
 """
@@ -9,6 +9,7 @@ from starling.cluster.commands.helptext import help_of
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.modules import MODULE_LIST, MODULE_OF_GROUP
 from starling.protocol.resp.types import Reply
 
 LOADS = "ADMIN NOSCRIPT NO_ASYNC_LOADING PROTECTED"
@@ -25,8 +26,8 @@ def module_help(_ctx: Context) -> Reply:
 @command("MODULE LIST", group="server", since="4.0.0", flags="ADMIN NOSCRIPT",
          tips=("nondeterministic_output_order",))  # fmt: skip
 def module_list(_ctx: Context) -> Reply:
-    """Returns an empty list, because Redis modules are not supported."""
-    return []
+    """Lists the Redis modules whose commands are built in."""
+    return MODULE_LIST
 
 
 @command("MODULE LOAD", "path [arg+]", group="server", since="4.0.0", flags=LOADS)
@@ -46,6 +47,10 @@ def module_loadex(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
 
 
 @command("MODULE UNLOAD", "name", group="server", since="4.0.0", flags=LOADS)
-def module_unload(_ctx: Context, _name: bytes) -> Reply:
-    """Fails with an error, because no Redis module is ever loaded."""
+def module_unload(_ctx: Context, name: bytes) -> Reply:
+    """Fails with an error, because a built-in module cannot be unloaded."""
+    if any(name == each.name.encode() for each in MODULE_OF_GROUP.values()):
+        raise CommandError(
+            "ERR Error unloading module: the module exports one or more module-side data types, can't unload"
+        )
     raise CommandError("ERR Error unloading module: no such module with that name")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 ABSENT_CATEGORIES: Final = frozenset(
-    ("array", "bloom", "cms", "cuckoo", "json", "search", "tdigest", "timeseries", "topk")
+    ("array", "bloom", "cms", "cuckoo", "search", "tdigest", "timeseries", "topk")
 )
 
 _COMMANDS: Final = """

@@ -81,6 +81,7 @@ _FIELDS: dict[str, Callable[[Dataset, Draw, int], bytes]] = {
     "value": lambda data, draw, offset: data.value(_number(data, draw, offset)),
     "fresh": lambda data, draw, offset: data.member(_FRESH + draw.serial * 10 + offset),
     "new": lambda data, draw, offset: data.value(_FRESH + draw.serial * 10 + offset),
+    "document": lambda data, draw, _: data.document(draw.key),
     "index": lambda _, draw, offset: b"%d" % (draw.element + offset),
     "last": lambda data, _, __: b"%d" % (data.size - 1),
     "size": lambda data, _, __: b"%d" % data.size,

@@ -4,10 +4,11 @@ can name existing data without asking the server, and all servers get the same b
 
 from __future__ import annotations
 
+import json
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import TypeAlias
 
 Request: TypeAlias = tuple[bytes | int, ...]
@@ -42,7 +43,7 @@ class Dataset:
     """A number of keys of one type, each with `size` elements."""
 
     kind: str
-    """string, hash, list, set, zset, lex (a sorted set with equal scores), geo, hll or stream."""
+    """string, hash, list, set, zset, lex (a sorted set with equal scores), geo, hll, stream or json."""
     keys: int
     size: int = 1
     value_bytes: tuple[int, int] = (4, 40)
@@ -60,6 +61,8 @@ class Dataset:
     prefix: bytes = b""
     """The start of every key, which keeps data sets apart in one server."""
     member_suffix: bytes = b""
+    visited: bool = False
+    """For JSON: whether path commands have read and written each document, which may change its encoding."""
 
     def key(self, number: int, sibling: int = 0) -> bytes:
         """Returns a key's name, of 3 to about 30 bytes."""
@@ -92,6 +95,24 @@ class Dataset:
     def entry_id(self, element: int) -> bytes:
         return b"%d-0" % (1_700_000_000_000 + element * 3)
 
+    @lru_cache(maxsize=1 << 15)  # noqa: B019 - data sets are constants
+    def document(self, number: int) -> bytes:
+        """Returns the JSON text of an order with `size` items, of about 167 bytes each."""
+        items = [self._item(number * self.size + line, line) for line in range(self.size)]
+        return json.dumps({"id": number, "user": number % 997, "items": items}).encode()
+
+    def _item(self, number: int, line: int) -> dict[str, object]:
+        mixed = scramble(number)
+        return {
+            "line": line,
+            "name": self.value(number).decode(),
+            "stock": mixed % 5000,
+            "price": mixed % 99_991 / 100,
+            "active": mixed % 3 > 0,
+            "tags": [f"group-{mixed % 47}", "sale"],
+            "size": {"width": mixed % 1999 / 10, "unit": "cm"},
+        }
+
     def requests(self) -> Iterator[Request]:
         """Yields the requests that create the data."""
         for number in range(self.keys):
@@ -101,9 +122,15 @@ class Dataset:
                     value = self.value(number + sibling * self.keys)
                     yield (b"SET", key, value, *((b"EX", TTL_S) if self.key_ttl else ()))
                     continue
+                if self.kind == "json":
+                    yield (b"JSON.SET", key, b"$", self.document(number + sibling * self.keys))
+                    continue
                 yield from self._stream(key, first) if self.kind == "stream" else self._collection(key, first)
                 if self.key_ttl:
                     yield (b"EXPIRE", key, TTL_S)
+        for number in range(self.keys if self.visited else 0):
+            for sibling in range(self.siblings):
+                yield (b"JSON.NUMINCRBY", self.key(number, sibling), b"$.items[*].stock", 0)
 
     def _collection(self, key: bytes, first: int) -> Iterator[Request]:
         for start in range(first, first + self.size, _ELEMENTS_PER_REQUEST):

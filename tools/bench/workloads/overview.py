@@ -17,6 +17,7 @@ from starling.tools.bench.workloads.report import command_mean, headlines
 from starling.tools.bench.workloads.sections import WORKLOADS
 
 _DIRECT = "deployed:(?!relayed).*"
+_MAIN_JSON_ROWS = r"json\.([gs]et:(whole|member|filter|descent)|numincrby|arrappend|merge):(200b|10kb|1mb)"
 _SUMMARIES = {
     "Three nodes with an AOF, without pipelining": (
         ("Throughput overall", "deployed", f"{_DIRECT}:rate"),
@@ -43,11 +44,17 @@ _SUMMARIES = {
         ("After eviction, deletes or expiry", "aged", ".*:resident"),
         ("Peak during one command on a huge value", "large", ".*:peak"),
     ),
+    "JSON documents, beside Redis with RedisJSON": (
+        ("CPU time for whole documents", "json", ".*:whole:.*"),
+        ("CPU time of path commands", "json", r"json\.(?!memory|.*:whole:).*"),
+        ("Memory", "json", r"json\.memory:.*"),
+    ),
 }
 """The lines of each table: a title, a section, and a pattern for the IDs of the rows to sum up."""
 _REMARKS = {
     "deployed-relayed": "Clients of a replica's port get {:.0%} of the throughput of the primary's clients.",
     "used-memory-worst": "`used_memory` differs from the size of the stored data by at most {:.2f}%.",
+    "json-growth-worst": "A counter in a document ten times as large costs at most {:.2f} times as much.",
 }
 """The headline figures that do not compare Starling with another server."""
 _SLOWEST, _LARGEST = 8, 3
@@ -87,6 +94,8 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
         "CPU time of the commands with the worst ratios": worst_first(select("commands"))[:_SLOWEST],
         "CPU time of status commands": select("commands", "info|cluster-.*"),
         "Memory per string or element, worst ratios": worst_first(select("shapes"))[:_LARGEST],
+        "CPU time of JSON commands": select("json", _MAIN_JSON_ROWS),
+        "Memory per JSON document": select("json", r"json\.memory:.*"),
     }
     yield from (comparison(title, some, _subject) for title, some in tables.items())
     yield comparison("Latency during other work", select("waits", ".*:longest|wait:monitored:p99"))

@@ -13,6 +13,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench.servers import REFERENCE, Program
 
 PEERS = ("Redis", "Valkey")
+MODULES_VARIABLE = "STARLING_MODULES_SERVER"
 
 
 def newest_peers() -> dict[Program, str]:
@@ -42,6 +43,16 @@ def with_newest_redis(programs: Sequence[Program], oldest: tuple[int, int]) -> t
             builds = [each for each in programs if each.is_starling]
             return [*builds, Program(REFERENCE, peer.command)], version
     raise AdminError(f"skipped: Redis {oldest[0]}.{oldest[1]} or newer is not installed (run make peers)")
+
+
+def with_modules_server(programs: Sequence[Program]) -> list[Program]:
+    """Returns Starling's builds, and the Redis with modules that the environment names, if it names one."""
+    builds, name = [each for each in programs if each.is_starling], os.environ.get(MODULES_VARIABLE)
+    if not name:
+        return builds
+    if (path := shutil.which(name)) is None:
+        raise AdminError(f"{MODULES_VARIABLE} must name a program, but {name} is not executable")
+    return [*builds, Program("Redis", (str(Path(path).absolute()),))]
 
 
 def _version(name: str, path: str) -> tuple[int, ...]:

@@ -13,7 +13,9 @@ from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
 from starling.tools.bench.workloads.deployed import AOF_SIZE, MODES, RELAYED
+from starling.tools.bench.workloads.documents import COUNTER, TENFOLD
 from starling.tools.bench.workloads.large import CPU, PEAK
+from starling.tools.bench.workloads.peers import MODULES_VARIABLE
 from starling.tools.bench.workloads.production import ALL_SETTINGS
 
 Results: TypeAlias = Mapping[str, Sequence[Row]]
@@ -95,6 +97,7 @@ def _peer_headlines(results: Results) -> list[Headline]:
     if excess := {row: 1 / each for row, each in ratios.get("growth", {}).items()}:
         found.append(_highest("growth-worst", "times the peers' growth, worst", excess, 2.0))
     found += _empty_headlines(results.get("empty", ()))
+    found += _json_headlines(results.get("json", ()))
     found += _instruction_headlines(results.get("instructions", ()))
     if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
         found.append(_highest("flat-worst", "growth, worst", growth, None))
@@ -135,6 +138,23 @@ def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
             yield Headline(row.id, f"times Valkey's, {row.id}", ours / valkey, at_most=7)
         elif row.id == "empty:cluster:idle":
             yield from _against_redis(row, 2.0)
+
+
+def _json_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    left = _ratios(rows)
+    for name, pattern, title, at_most in (
+        ("whole", "*:whole", "times the CPU time, whole", 1.0),
+        ("memory", "json.memory", "times the memory", 0.7),
+        ("path", "*", "times the CPU time, paths", 1.5),
+    ):
+        if costs := {row: 1 / left.pop(row) for row in list(left) if matches(row, pattern)}:
+            yield _highest(f"json-{name}-worst", f"{title}, worst", costs, at_most)
+    ours = _values(rows, STARLING.name)
+    pairs = [(f"{COUNTER}:{small}", f"{COUNTER}:{large}") for small, large in TENFOLD.items()]
+    if growth := {
+        large: ours[large] / ours[small] for small, large in pairs if ours.get(small) and large in ours
+    }:
+        yield _highest("json-growth-worst", "growth at ten times the size, worst", growth, 2.0)
 
 
 def _instruction_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -246,6 +266,9 @@ def _remarks(results: Results) -> Iterator[str]:
         if row.value(STARLING.name) is None:
             reason = row.errors.get(STARLING.name, "its data could not be loaded")
             yield f"Not counted, because Starling failed: {row.id} ({reason})."
+    if (documents := results.get("json")) and not _ratios(documents):
+        yield f"To compare the JSON rows, set {MODULES_VARIABLE} to a redis-server that loads RedisJSON."
+        rows = [row for row in rows if row not in documents]
     if alone := [row for row in _values(rows, STARLING.name) if not row.endswith(ERROR)]:
         yield f"Not counted, because no peer supports them: {', '.join(alone)}."
 

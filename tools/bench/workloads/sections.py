@@ -13,6 +13,7 @@ from starling.tools.bench.workloads.aged import aged_ids, run_aged
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
+from starling.tools.bench.workloads.documents import document_ids, run_documents
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
 from starling.tools.bench.workloads.flatness import flatness_ids, growth_ids, run_flatness, run_growth
 from starling.tools.bench.workloads.instructions import instruction_ids, run_instructions
@@ -38,7 +39,8 @@ WORKLOADS = {
     "large": Section("Single large commands", run_large, math.inf),
     "growth": Section("Growth of a command's cost with ten times the data", run_growth, math.inf),
     "empty": Section("An empty node", run_empty, math.inf),
-    # These run only if they are named. One needs several gigabytes, and the other Valgrind.
+    # These run only if they are named. They need a Redis with modules, several gigabytes, or Valgrind.
+    "json": Section("JSON documents", run_documents, math.inf, is_optional=True),
     "flat": Section(
         "Growth of the cost per item with the size of the data", run_flatness, math.inf, is_optional=True
     ),
@@ -54,4 +56,5 @@ def row_ids() -> dict[str, list[str]]:
     found = {name: [case.id for case in each] for name, each in cases.items()}
     found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
+    found["json"] = document_ids()
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

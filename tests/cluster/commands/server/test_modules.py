@@ -10,7 +10,6 @@ from tests.support.oracle import Oracle
 @pytest.mark.parametrize(
     "request_",
     [
-        "MODULE LIST",
         "MODULE LIST x",
         "MODULE",
         "MODULE NOSUCH",
@@ -27,3 +26,19 @@ def test_module_replies_match_redis_without_modules(oracle: Oracle, request_: st
 def test_loading_fails_even_with_the_module_command_enabled(request_: str, harness: EngineHarness) -> None:
     harness.options.enable_module_command = "yes"
     assert harness.client.raw(*request_.split()).startswith((b"-ERR Error loading", b"-ERR Error unloading"))
+
+
+def test_json_is_listed_as_the_module_that_clients_look_for(local) -> None:
+    listed = [{b"name": b"ReJSON", b"ver": 20803, b"path": b"", b"args": []}]
+    assert local.call("MODULE", "LIST") == local.call("HELLO", 3)[b"modules"] == listed
+    assert b"\r\nmodule:name=ReJSON,ver=20803,api=1," in local.raw("INFO", "modules")
+
+
+def test_json_commands_are_described_as_those_of_the_module(local) -> None:
+    names = local.call("COMMAND", "LIST", "FILTERBY", "MODULE", "ReJSON")
+    assert b"json.set" in names
+    assert names == local.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "json.*")
+    assert b"+write\r\n+denyoom\r\n+module\r\n" in local.raw("COMMAND", "INFO", "json.set")
+    assert b"module\r\n$6\r\nReJSON\r\n" in local.raw("COMMAND", "DOCS", "json.set")
+    for request in ("JSON.MGET a b $", "JSON.MSET a $ 1 b $ 2"):
+        assert local.call("COMMAND", "GETKEYS", *request.split()) == [b"a", b"b"]

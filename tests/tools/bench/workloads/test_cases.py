@@ -21,6 +21,7 @@ from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import batches_of, prepared
+from starling.tools.bench.workloads.documents import CASES as DOCUMENTS
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
@@ -56,12 +57,12 @@ def spec_of(case: Case) -> CommandSpec:
 def test_every_data_command_has_a_row() -> None:
     specs = [each for spec in SPECS.values() for each in (spec, *spec.subcommands.values()) if each.handler]
     data = {spec.name for spec in specs if spec.group in KEY_GROUPS or spec.key_specs}
-    missing = data - {spec_of(case).name for case in COMMANDS}
+    missing = data - {spec_of(case).name for case in (*COMMANDS, *DOCUMENTS)}
     assert {name for name in missing if not name.endswith("|help")} == set(WITHOUT_A_ROW)
 
 
 def test_rows_send_the_command_that_they_are_named_after() -> None:
-    for case in COMMANDS:
+    for case in (*COMMANDS, *DOCUMENTS):
         name = spec_of(case).name.upper().replace("|", " ")
         assert any(f"{each.strip()} ".startswith(f"{name} ") for each in case.request.split(";")), case.id
 
@@ -108,7 +109,7 @@ def has_content(reply: Any) -> bool:
     if isinstance(reply, list):
         is_scan = len(reply) == 2 and isinstance(reply[0], bytes) and isinstance(reply[1], list)
         return any([has_content(each) for each in reply[is_scan:]])  # noqa: C419 - each is checked for errors
-    return reply > 0 if isinstance(reply, int) else bool(reply)
+    return reply > 0 if isinstance(reply, int) else bool(reply) and reply != b"[]"
 
 
 def state(target: Target, *, with_content: bool) -> object:
@@ -162,6 +163,10 @@ def test_every_row_works_and_leaves_the_data_steady(node: Target) -> None:
     assert problems(node) == {}
     with closing(fresh_targets([STARLING], 1, standalone=True)) as started:
         assert problems(next(started)[0], standalone=True) == {}
+
+
+def test_every_json_row_works_and_leaves_the_data_steady(node: Target) -> None:
+    assert {case.id: text for case in DOCUMENTS if (text := problem(shrunk(case), node))} == {}
 
 
 def test_every_flat_form_is_accepted(node: Target) -> None:

@@ -1,0 +1,1 @@
+"""The JSON commands, with the replies and errors of RedisJSON 2.8."""
