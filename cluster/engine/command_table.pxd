@@ -8,6 +8,7 @@ cdef int _NO_KEYS, _SEVERAL_SLOTS
 
 @cython.final
 cdef class CommandEntry:
+    cdef public CommandEntry replaced
     cdef public CommandStats stats
     cdef public object spec, handler, key_finder
     cdef public str name
@@ -35,6 +36,7 @@ cdef class CommandTable:
     cdef object _statistics, _adapt_library_command
 
     cpdef CommandEntry find(self, object argv)
+    @cython.locals(entry=CommandEntry)
     cpdef CommandEntry find_propagated(self, object argv)
     @cython.locals(container=CommandEntry, entry=CommandEntry, name=bytes, child=bytes)
     cpdef CommandEntry hot_subcommand(self, list argv)

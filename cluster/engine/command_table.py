@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from starling.cluster.commands import BUILT_IN
+from starling.cluster.commands import BUILT_IN, REPLACEABLE
 from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
@@ -95,6 +95,7 @@ class CommandEntry:
         "may_replicate",
         "name",
         "only_reads",
+        "replaced",
         "runs_scripts",
         "spec",
         "stats",
@@ -142,6 +143,8 @@ class CommandEntry:
         self.subcommands: dict[bytes, CommandEntry] = {}
         self.hot_subcommands: dict[bytes, CommandEntry] = {}
         """The subcommands that may take the fast path, by their uppercase and lowercase names."""
+        self.replaced: CommandEntry | None = None
+        """The built-in command whose name this custom command has taken."""
         if spec.handler is not None:
             self.handler = spec.handler
 
@@ -246,6 +249,8 @@ class CommandTable:
         entry = self._entries.get(name)
         if entry is None and name in self.specs:
             entry = self._entries[name] = self._entry(self.specs[name])
+            if name in REPLACEABLE and is_custom(entry.spec):
+                entry.replaced = self._entry(REPLACEABLE[name])
             if not entry.subcommands and not entry.is_container and "protected" not in entry.flags:
                 self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
             elif entry.subcommands:
@@ -294,10 +299,12 @@ class CommandTable:
 
     def find_propagated(self, argv: Sequence[bytes]) -> CommandEntry | None:
         """Like find(), for the replication stream and the AOF. The server writes commands such as DEL and
-        SELECT there under their original names, whatever `rename-command` says.
+        SELECT there under their original names, whatever `rename-command` says, and never a custom command.
         """
         entry = self.find(argv)
-        return self._unrenamed.find(argv) if entry is None and self._unrenamed is not None else entry
+        if entry is None and self._unrenamed is not None:
+            entry = self._unrenamed.find(argv)
+        return entry if entry is None or entry.replaced is None else entry.replaced
 
 
 def is_custom(spec: CommandSpec) -> bool:
