@@ -1,6 +1,7 @@
-"""Splits MGET, MSET, DEL, UNLINK, EXISTS and TOUCH, and merges the replies.
+"""Splits MGET, MSET, DEL, UNLINK, EXISTS, TOUCH, JSON.MGET and JSON.MSET, and merges the replies.
 
 Reads are split by shard. Writes are split by slot, because a slot migration cannot follow a write to several.
+So is JSON.MGET, because an owner takes all arguments of a read across slots for keys.
 """
 
 from __future__ import annotations
@@ -18,21 +19,26 @@ from starling.cluster.node.standalone.routing.request import (
     to_integer,
 )
 from starling.cluster.session.session import SEVERAL_SLOTS
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.json.parser import DEPTH_MAX, parse
+from starling.cluster.store.json.path import parse_path
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.reply_scanner import interleave_arrays
 
-SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink"}
+SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink", "json.mget", "json.mset"}
 
 
 def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:
-    return entry.name in SPLITTABLE and (len(argv) - 1) % entry.key_step == 0
+    return entry.name in SPLITTABLE and entry.replaced is None and (len(argv) - 1) % entry.key_step == 0
 
 
-def split(argv: list[bytes], key_step: int) -> dict[int, list[bytes]]:
-    """Returns the command for each slot."""
+def split(argv: list[bytes], key_step: int, last_key: int) -> dict[int, list[bytes]]:
+    """Returns the command for each slot. `last_key` counts from the end, as in COMMAND INFO."""
+    if key_step == 3:
+        argv = _only_invalid_triplet(argv)
     commands: dict[int, list[bytes]] = {}
-    index = 1
-    while index < len(argv):
+    index, end = 1, len(argv) + last_key + 1
+    while index < end:
         key = argv[index]
         slot = key_slot(key)
         command = commands.get(slot)
@@ -42,8 +48,24 @@ def split(argv: list[bytes], key_step: int) -> dict[int, list[bytes]]:
             command.append(key)
         if key_step == 2:  # MSET
             command.append(argv[index + 1])
+        elif key_step == 3:  # JSON.MSET
+            command.extend(argv[index + 1 : index + 3])
         index += key_step
+    if end < len(argv):  # JSON.MGET's path
+        for command in commands.values():
+            command.extend(argv[end:])
     return commands
+
+
+def _only_invalid_triplet(argv: list[bytes]) -> list[bytes]:
+    """Reduces a JSON.MSET to its first invalid path or value, if any, so that it fails without a change."""
+    for index in range(1, len(argv), 3):
+        try:
+            parse_path(argv[index + 1])
+            parse(argv[index + 2], DEPTH_MAX, is_strict=False)
+        except CommandError:
+            return [argv[0], *argv[index : index + 3]]
+    return argv
 
 
 def merge(
@@ -53,21 +75,24 @@ def merge(
     error = first_error(replies)
     if error is not None and entry.writes and replies.count(error) < len(replies):
         return [b"".join(error)[:-2] + IN_PART + b"\r\n"]
-    if error is not None or len(replies) == 1 or entry.name == "mset":
+    if error is not None or len(replies) == 1 or entry.key_step > 1:
         return error or replies[0]
-    if entry.name != "mget":
+    if entry.name not in ("mget", "json.mget"):
         return [b":%d\r\n" % sum(map(to_integer, replies))]
     number_of: dict[bytes, int] = {}
     for number, command in enumerate(commands):
-        for index in range(1, len(command)):
+        for index in range(1, len(command) + entry.last_key + 1):
             number_of[command[index]] = number
-    return interleave_arrays(replies, [number_of[argv[index]] for index in range(1, len(argv))])
+    end = len(argv) + entry.last_key + 1
+    return interleave_arrays(replies, [number_of[argv[index]] for index in range(1, end)])
 
 
 def run_split(entry: CommandEntry, argv: list[bytes], owner_ids: list[str]) -> Procedure:
     """`owner_ids` is the pipeline's slot map. The pipeline may replace parts, with split_returned()."""
-    is_read = entry.name in SPLIT_READS
-    parts = _by_shard(argv, owner_ids) if is_read else _by_slot(argv, entry.key_step, entry.writes)
+    if entry.name in SPLIT_READS:
+        parts = _by_shard(argv, owner_ids)
+    else:
+        parts = _by_slot(argv, entry.key_step, entry.last_key, entry.writes)
     yield parts
     return _merge_parts(entry, argv, parts)
 
@@ -78,7 +103,7 @@ def split_returned(parts: list[Request]) -> int:
     for index in range(count):
         part = parts[index]
         if part.slot == SEVERAL_SLOTS and not (part.is_sent or part.is_done):
-            parts[index], *others = _by_slot(part.argv, 1, writes=False)
+            parts[index], *others = _by_slot(part.argv, 1, -1, writes=False)
             parts += others
     return len(parts) - count
 
@@ -86,8 +111,8 @@ def split_returned(parts: list[Request]) -> int:
 # Cython cannot type the variables of a generator, so these loops are outside it.
 
 
-def _by_slot(argv: list[bytes], key_step: int, writes: bool) -> list[Request]:
-    return [Request(command, slot, writes) for slot, command in split(argv, key_step).items()]
+def _by_slot(argv: list[bytes], key_step: int, last_key: int, writes: bool) -> list[Request]:
+    return [Request(command, slot, writes) for slot, command in split(argv, key_step, last_key).items()]
 
 
 def _by_shard(argv: list[bytes], owner_ids: list[str]) -> list[Request]:

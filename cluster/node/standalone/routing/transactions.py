@@ -114,7 +114,9 @@ class Transactions:
         parts_of = []
         for entry, command in queue:
             slot = entry.slot(command)
-            parts = split(command, entry.key_step) if slot == SEVERAL_SLOTS else {slot: command}
+            parts = (
+                split(command, entry.key_step, entry.last_key) if slot == SEVERAL_SLOTS else {slot: command}
+            )
             parts_of.append(parts)
             for slot, part in parts.items():
                 queues.setdefault(slot, []).append((entry, part))
