@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,16 +9,11 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Server
-from tests.conftest import REQUIRED
+from tests.apps.javascript import PROGRAMS, run_javascript
 from tests.e2e.cluster import RunningCluster
 from tests.support.process import output_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]
-
-PROGRAMS = Path(__file__).parent / "programs"
-NODE_PACKAGES = Path(sys.prefix) / "node"
-"""Where npm installs the JavaScript programs' dependencies, once per virtual environment."""
-NEEDED = {"bullmq": "6", "ioredis": "6", "redis": "6", "redlock": "4"}
 
 
 @pytest.fixture(scope="module")
@@ -57,25 +50,6 @@ def test_queues_in_python(node: list[str], program: str) -> None:
 @pytest.mark.parametrize("program", ["django_cache.py", "locks_and_limits.py"])
 def test_caches_and_locks_in_python(node_or_cluster: list[str], program: str) -> None:
     output_of(sys.executable, PROGRAMS / program, *node_or_cluster)
-
-
-def javascript_environment() -> dict[str, str]:
-    """Returns the environment for a JavaScript program, installing the dependencies on first use."""
-    if shutil.which("npm") is None:
-        if REQUIRED:
-            pytest.fail("STARLING_REQUIRE_REDIS=1, but there is no npm")
-        pytest.skip("no npm is installed here")
-    modules = NODE_PACKAGES / "node_modules"
-    # npm writes this file last, so without it the installation may be incomplete.
-    installed = modules / ".package-lock.json"
-    if not installed.exists() or not all((modules / name).exists() for name in NEEDED):
-        packages = [f"{name}@{version}" for name, version in NEEDED.items()]
-        output_of("npm", "install", "--silent", "--prefix", NODE_PACKAGES, *packages)
-    return os.environ | {"NODE_PATH": str(modules)}
-
-
-def run_javascript(program: str, *arguments: str | Path) -> None:
-    output_of("node", PROGRAMS / program, *arguments, env=javascript_environment())
 
 
 def test_queues_in_javascript(node_or_cluster: list[str]) -> None:

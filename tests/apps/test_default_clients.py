@@ -12,7 +12,7 @@ from redis.cluster import LoadBalancingStrategy, RedisCluster
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
 from starling.tools.admin.client import Client
-from tests.apps.test_apps import PROGRAMS, javascript_environment
+from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps")]

@@ -14,7 +14,7 @@ import pytest
 from redis.exceptions import RedisClusterException, RedisError
 
 from starling.tools.admin.client import info
-from tests.apps.test_apps import PROGRAMS, javascript_environment
+from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import NODE_TIMEOUT_MS, TAGS, Shard
 

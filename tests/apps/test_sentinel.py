@@ -10,7 +10,7 @@ from redis.sentinel import Sentinel
 from starling.testing import Cluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import tls_files
-from tests.apps.test_apps import PROGRAMS, javascript_environment
+from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.support import connecting
 from tests.support.oracle import Connection
 from tests.support.server_process import REDIS_7_0

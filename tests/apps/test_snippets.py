@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from starling.testing import Cluster
+from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.apps.snippets import restricted_url, snippet
-from tests.apps.test_apps import PROGRAMS, javascript_environment
 from tests.apps.test_one_address import SETTINGS
 from tests.apps.test_unsharded import Application, run_across
 from tests.support.process import output_of

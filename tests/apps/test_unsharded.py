@@ -18,8 +18,8 @@ import pytest
 
 from starling.testing import Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
+from tests.apps.javascript import PROGRAMS, javascript_environment, run_javascript
 from tests.apps.snippets import snippet
-from tests.apps.test_apps import PROGRAMS, javascript_environment, run_javascript
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.peers import peer_program
 from tests.support.process import output_of
