@@ -30,6 +30,8 @@ LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
 FIELD_EXPIRY_CAPABILITY = b"field-ends"
 """A Starling-only REPLCONF capability: the replica can load hashes with field TTLs. Redis ignores it."""
+FEATURES_CAPABILITY = b"features:"
+"""A Starling-only REPLCONF capability, sent after that one: the replica's DATA_FEATURES follow in decimal."""
 SKIPS_PUBLISH_CAPABILITY = b"skips-publish"
 """A Starling-only REPLCONF capability: this cluster member takes Pub/Sub messages only from the bus."""
 RDB_CHANNEL_CAPABILITY = b"rdb-channel-repl"

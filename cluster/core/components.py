@@ -335,7 +335,7 @@ class Components:
             loaded.cluster_id, loaded.retired_id, loaded.founding_seeds, is_committed=loaded.is_committed
         )
         self.autopilot.restore(loaded.autopilot)
-        self._state.members.restore(loaded.peers)
+        self._state.members.restore(loaded.peers, loaded.features)
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)

@@ -20,5 +20,6 @@ cdef class Replica:
     cdef public long long told_offset, diverged_at, next_offset
     cdef public object unsent_bytes
     cdef public bint is_leaving
+    cdef public unsigned long long lacking
 
     cpdef bint knows_epoch(self, object epoch) except -1

@@ -44,6 +44,7 @@ class Replica:
     - `unsent_bytes()` returns the size of its connections' output buffers.
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     - `is_leaving` is true once it has announced its shutdown.
+    - `lacking` has the DATA_FEATURES that it lacks because it is a node of an older release.
     """
 
     session_id: int
@@ -74,6 +75,7 @@ class Replica:
     next_offset: int = 0
     unsent_bytes: Callable[[], int] = _nothing_unsent
     is_leaving: bool = False
+    lacking: int = 0
 
     @property
     def name(self) -> tuple[str, int]:

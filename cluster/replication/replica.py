@@ -22,9 +22,11 @@ from starling.protocol.error_texts import (
     LINK_SILENT,
     LINK_TIMED_OUT,
 )
+from starling.protocol.gossip.capabilities import DATA_FEATURES
 from starling.protocol.history import FIRST_TOKEN
 from starling.protocol.psync import (
     COMPARING_DATA,
+    FEATURES_CAPABILITY,
     FIELD_EXPIRY_CAPABILITY,
     LINE_BYTES_MAX,
     RDB_CHANNEL_CAPABILITY,
@@ -424,7 +426,12 @@ class PrimaryLink:
             join = b"REPLCONF capa eof rdb-only 1 rdb-channel 1 main-ch-client-id".split()
             self._request(_JOIN, *join, self._main_client_id)
             return
-        capabilities = [b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY]
+        capabilities = [
+            b"eof",
+            b"psync2",
+            FIELD_EXPIRY_CAPABILITY,
+            FEATURES_CAPABILITY + b"%d" % DATA_FEATURES,
+        ]
         if options.repl_rdb_channel and not self._link.avoids_rdb_channel:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
         if self._replica_side.node_id:

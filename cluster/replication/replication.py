@@ -315,6 +315,7 @@ class Replication:
         self.synced_offset = -1
         self.divergence.clear()
         self.formats.field_expiry_offset = self.published_offset = 0
+        self.formats.feature_offsets = dict.fromkeys(self.formats.feature_offsets, 0)
 
     def note_field_expiry(self) -> None:
         """Records that the current command sets a hash field TTL, which not every replica can apply."""

@@ -87,7 +87,12 @@ class Capability(IntFlag):
     LEAVING_REPLICAS = 1 << 20
     """After REPLCONF LEAVING, the node closes that replica's link as soon as no reply needs its ack."""
 
+    JSON = 1 << 21
+    """The node stores JSON documents and applies the JSON commands."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))
 """All optional cluster bus features defined here. A node of this release advertises every one."""
+DATA_FEATURES: Final = Capability.JSON.value
+"""The capabilities without which a node cannot hold some data. See cluster/server/features.py."""

@@ -29,6 +29,8 @@ FIRST_CHECKSUMMED = "6220733e6dfbce929441fb589fc9a4ebc992c4d6"
 """The commit of release 1.1, the first with AOF checksums, nodes.conf.recent and the history of edits."""
 LATEST = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
 """The commit of release 1.2, the first with `status --can-stop` and the production config files."""
+LAST_WITHOUT_JSON = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
+"""Release 1.2 again, for the tests that need it even when it is no longer the latest."""
 # The latest release comes first, because CI runs the first case of a costly test.
 SHARING = (LATEST, FIRST_CHECKSUMMED, FIRST_SHARING)
 UNSHARDED = (*SHARING, FIRST_UNSHARDED)

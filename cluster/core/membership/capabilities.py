@@ -152,7 +152,8 @@ class CapabilityExchange:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
         if source.capabilities != message.capabilities:
-            self._outbox.save()  # nodes.conf says whether all members have ID_CHECK.
+            self._outbox.save()  # nodes.conf says whether members have ID_CHECK and DATA_FEATURES.
+        self._members.note_features(source.node_id, message.capabilities)
         source.capabilities = Capability(message.capabilities)
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(

@@ -1,7 +1,7 @@
-"""Decides whether a cluster node may sync a replica.
+"""Decides whether a node may sync a replica.
 
-The node must be that replica's primary. Its data must also not be older than the replica's, or the sync would
-destroy newer writes.
+A cluster node must be that replica's primary. Its data must also not be older than the replica's, or the sync
+would destroy newer writes.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.replication.primary import Replica
+from starling.cluster.server.features import sync_obstacle
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
@@ -62,6 +63,14 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
             core.execute(host.world.now_ms(), report)
     return COMPARING_DATA if core.local_copy.is_comparing_data or is_report_only else b""
+
+
+def older_release(host: ReplicaHost, replica: Replica) -> bytes:
+    """Returns an error if the replica's release could not load our data, or else b""."""
+    if not (obstacle := sync_obstacle(host.server, replica)):
+        return b""
+    host.clients.log_throttled("warning", f"Replica {replica.address} cannot be synced: {obstacle}.")
+    return b"NOMASTERLINK Can't SYNC: " + obstacle.encode()
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:

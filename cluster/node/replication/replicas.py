@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.replication.admission import older_data, wrong_primary
+from starling.cluster.node.replication.admission import older_data, older_release, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
@@ -19,6 +19,7 @@ from starling.cluster.node.replication.link_warnings import LinkWarnings
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, SyncSender
+from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import (
     FUNCTIONS,
     ONLINE,
@@ -34,9 +35,11 @@ from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import data_check
 from starling.protocol.data_state import DataState
+from starling.protocol.gossip.capabilities import DATA_FEATURES
 from starling.protocol.history import OFFER_CAPABILITY, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
+    FEATURES_CAPABILITY,
     FIELD_EXPIRY_CAPABILITY,
     RDB_CHANNEL_CAPABILITY,
     RDB_CHANNEL_SYNC,
@@ -450,7 +453,11 @@ class ReplicaLinks:
         if replica.rdb_parts != RDB_PARTS and not replica.supports_eof:
             return b"ERR Filtered replica requires EOF capability"
         host = self._host
-        return wrong_primary(host.server.core, replica) or older_data(host, replica, history, offset)
+        return (
+            wrong_primary(host.server.core, replica)
+            or older_data(host, replica, history, offset)
+            or older_release(host, replica)
+        )
 
     def _take_role(self, session: Session, history: bytes) -> bytes:
         """Promotes this node for PSYNC FAILOVER from our primary. Returns an error, or b"" on success."""
@@ -610,6 +617,9 @@ def _add_capability(replica: Replica, name: bytes) -> None:
         replica.offer = parse_offer(name)
     elif name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
+        replica.lacking = DATA_FEATURES if is_server(replica) else 0
+    elif name.startswith(FEATURES_CAPABILITY):
+        replica.lacking = DATA_FEATURES & ~(_integer(name.removeprefix(FEATURES_CAPABILITY)) or 0)
     elif name == RDB_CHANNEL_CAPABILITY and replica.rdb_version is None:
         # Starling has identified itself by now, so this is Redis 8.0 or later.
         replica.rdb_version, replica.probe = versions.REDIS_7_4, PROBE_WANTED

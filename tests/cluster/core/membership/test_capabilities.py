@@ -161,3 +161,15 @@ def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged
     assert answer.message.acks[0] == bus.RumorAck(True, 0)
     deliver(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
     assert len(core.members.others) == 3
+
+
+def test_a_member_that_is_down_keeps_its_data_features_across_our_restart():
+    cluster = formed(3, 1)
+    cluster.restart("n4").core.me.capabilities &= ~Capability.JSON
+    cluster.run(3000)
+    cluster.split({"n4", "n6"})
+    members = cluster.restart("n5").core.members
+    assert members.lacking == {cluster.id("n4"): Capability.JSON}
+    cluster.heal()
+    cluster.restart("n4")
+    cluster.until(lambda: not members.lacking, 3000)

@@ -1,0 +1,17 @@
+cimport cython
+
+from starling.cluster.replication.primary cimport Replica
+from starling.cluster.replication.primary_side cimport PrimarySide
+from starling.cluster.server.context cimport Context
+from starling.cluster.server.server cimport Server
+from starling.cluster.store.key_entry cimport KeyEntry, collection_in
+from starling.cluster.store.table cimport Slot
+
+cdef dict _FEATURE_OF_TYPE
+
+
+@cython.locals(server=Server, primary_side=PrimarySide, replica=Replica, is_missing=bint)
+cpdef use_feature(Context ctx, object feature)
+cpdef use_value(Context ctx, object value)
+@cython.locals(slot=Slot, entry=KeyEntry, keys=list)
+cdef bint _has_key_of_type(Server server, object kind) except -1
