@@ -13,6 +13,7 @@ from typing import Any
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Address, AdminError, Arg, ServerError, UnreachableError
+from starling.tools.sim.history import json_lists
 from starling.tools.sim.history.forms import Form
 from starling.tools.sim.linearizability import (
     ACQUIRE,
@@ -142,6 +143,8 @@ class RecordingClient(ABC):
         return address, reply
 
     def _command(self, parts: Sequence[Operation]) -> list[Arg]:
+        if json_lists.is_json(parts[0].key):
+            return json_lists.command(parts[0])
         kind = parts[0].kind
         args: list[Arg] = [("M" if len(parts) > 1 else "") + _COMMANDS[kind]]
         for part in parts:
@@ -152,6 +155,7 @@ class RecordingClient(ABC):
 def _set_result(operation: Operation, reply: Any) -> None:
     kind = operation.kind
     if kind in READS:
+        reply = json_lists.elements(reply) if json_lists.is_json(operation.key) else reply
         text = b" ".join(reply) if kind == READ_LIST else reply
         operation.value = None if text is None else text.decode()
     elif kind != WRITE:

@@ -10,9 +10,9 @@ from typing import Any, NamedTuple
 
 from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
 from starling.tools.sim.history.clients import HistoryClient, keys_of
-from starling.tools.sim.history.forms import Form, draw_form
+from starling.tools.sim.history.forms import Form
 from starling.tools.sim.history.kinds import VARIATIONS
-from starling.tools.sim.linearizability import READ, READS, WRITE, Operation, PipelinedOperation
+from starling.tools.sim.linearizability import READ, WRITE, Operation, PipelinedOperation
 from starling.tools.sim.nodes.process import SimProcess
 from starling.tools.sim.recording import PLAIN
 
@@ -96,7 +96,7 @@ class PlainClient(HistoryClient):
         else:
             keys = [rng.choice(keys_of(rng.choice(slots)))]
             kind = self._draw_kind(keys[0])
-            form = draw_form(rng, self._state.kinds, is_read=kind in READS)
+            form = self._draw_form(kind, keys[0])
         parts: list[Operation] = [
             PipelinedOperation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys
         ]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import itertools
+import json
 import random
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import cache, partial
 from typing import Any
 
-from starling.protocol.keyslot import key_slot
+from starling.protocol.keyslot import SLOTS, key_slot
 from starling.tools.admin.client import (
     NO_AUTH,
     Address,
@@ -20,7 +22,8 @@ from starling.tools.admin.client import (
     ServerError,
     UnreachableError,
 )
-from starling.tools.sim.history.forms import draw_form
+from starling.tools.sim.history import json_lists
+from starling.tools.sim.history.forms import Form, draw_form
 from starling.tools.sim.history.machines import READER_HOST
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.linearizability import (
@@ -53,16 +56,18 @@ _MIX = {
     "counter": (INCREMENT, INCREMENT, INCREMENT, READ),
     "lock": (ACQUIRE, ACQUIRE, ACQUIRE, READ),
 }
-_NAMES = ("register:0", "register:1", "list", "counter", "lock")
-_LOOP = """local length, began = redis.call('RPUSH', KEYS[1], ARGV[1]), os.clock()
+_LOOP = """local length
+for _, args in ipairs(cjson.decode(ARGV[1])) do length = redis.call(unpack(args)) end
+local began = os.clock()
 repeat for _ = 1, 200 do end until os.clock() - began > ARGV[2] / 1000
 return length"""
 
 
 @cache
 def keys_of(slot: int) -> list[str]:
-    """Returns the test keys that hash to this slot."""
-    return [tag_of(slot) + name for name in _NAMES]
+    """Returns the test keys that hash to this slot. In the middle third of the slots, the list is JSON."""
+    list_name = json_lists.NAME if 3 * slot // SLOTS == 1 else "list"
+    return [tag_of(slot) + name for name in ("register:0", "register:1", list_name, "counter", "lock")]
 
 
 def type_of(key: str) -> str:
@@ -91,6 +96,8 @@ class HistoryClient(RecordingClient):
         """Maps each lock key that this client holds, or may hold, to the unique value that it set with SET
         NX.
         """
+        self._existing: set[str] = set()
+        """The lists to which this client's last append succeeded."""
 
     def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
         """Sends random reads and writes to the test keys until the simulation stops injecting faults."""
@@ -120,6 +127,15 @@ class HistoryClient(RecordingClient):
     def _draw_kind(self, key: str) -> str:
         return RELEASE if key in self._tokens else self._random.choice(_MIX[type_of(key)])
 
+    def _draw_form(self, kind: str, key: str) -> Form:
+        form = draw_form(self._random, self._state.kinds, is_read=kind in READS)
+        if kind == APPEND and (before := self._before_append(key)):
+            return replace(form, in_transaction=True, before=before)
+        return form
+
+    def _before_append(self, key: str) -> tuple[tuple[Arg, ...], ...]:
+        return (json_lists.creation(key),) if json_lists.is_json(key) and key not in self._existing else ()
+
     def burst(self, slot: int, process: SimProcess) -> None:
         """Sends requests for one slot without pauses, so that some arrive during its hand-over."""
         keys = [key for key in keys_of(slot) if type_of(key) in ("list", "counter")]
@@ -142,8 +158,9 @@ class HistoryClient(RecordingClient):
         operation.node = host.host
         self._operations.append(operation)
         client = Client((host.host, PORT), timeout_s=duration_ms / 1000 + REPLY_S)
+        commands = json.dumps([*self._before_append(key), self._command([operation])])
         with suppress(ServerError, UnreachableError):
-            operation.result = client.call("EVAL", _LOOP, 1, key, value, duration_ms)
+            operation.result = client.call("EVAL", _LOOP, 1, key, commands, duration_ms)
             operation.returned_us = simulation.now_us
 
     def read_behind_successor(self, old: SimHost, process: SimProcess) -> None:
@@ -187,7 +204,7 @@ class HistoryClient(RecordingClient):
 
     def _run(self, process: SimProcess, kind: str, keys: Sequence[str]) -> bool:
         parts = [Operation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys]
-        first, form = parts[0], draw_form(self._random, self._state.kinds, is_read=kind in READS)
+        first, form = parts[0], self._draw_form(kind, keys[0])
         error = self.perform(parts, self._operations, process.sleep, form)
         if form != PLAIN:
             self._state.detail(f"client {self._number}", f"{kind} {first.key} was sent as {form}")
@@ -195,7 +212,7 @@ class HistoryClient(RecordingClient):
         return not error
 
     def _finished(self, first: Operation, error: AdminError | None) -> None:
-        """Notes a command's error, and which locks this client may now hold."""
+        """Notes a command's error, which lists exist, and which locks this client may now hold."""
         if error:
             self.error = str(error)
             self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
@@ -203,6 +220,8 @@ class HistoryClient(RecordingClient):
             self._tokens[first.key] = first.value or ""
         elif first.kind == RELEASE and not error:
             self._tokens.pop(first.key, None)
+        elif first.kind == APPEND:
+            (self._existing.discard if error else self._existing.add)(first.key)
 
     def _value(self, kind: str, key: str) -> str | None:
         if kind == RELEASE:

@@ -6,7 +6,7 @@ import json
 import random
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from starling.tools.admin.client import Address, Arg, ServerError
@@ -30,19 +30,21 @@ class Form:
     script: str = ""
     runner: str = "EVAL"
     in_transaction: bool = False
+    before: tuple[tuple[Arg, ...], ...] = field(default=(), repr=False)
+    """The commands that precede it in the transaction."""
 
     def requests(self, args: list[Arg], keys: Sequence[str]) -> list[list[Arg]]:
         if self.script:
             args = [self.runner, self.script, len(keys), *keys, *args]
-        return [["MULTI"], args, ["EXEC"]] if self.in_transaction else [args]
+        return [["MULTI"], *map(list, self.before), args, ["EXEC"]] if self.in_transaction else [args]
 
     def result(self, address: Address, replies: list[Any]) -> Any:
         """Returns the reply, or the ServerError, that the plain command would have got."""
         reply = replies[-1]
         if self.in_transaction and isinstance(reply, list):
-            reply = ServerError(address, str(reply[0])) if isinstance(reply[0], Exception) else reply[0]
-        elif self.in_transaction and reply.code == "EXECABORT" and isinstance(replies[-2], ServerError):
-            return replies[-2]
+            reply = ServerError(address, str(reply[-1])) if isinstance(reply[-1], Exception) else reply[-1]
+        elif self.in_transaction and reply.code == "EXECABORT":
+            return next(each for each in replies[-2 - len(self.before) :] if isinstance(each, ServerError))
         if isinstance(reply, ServerError) and (found := _RESULT.search(reply.reply)):
             return _from_lua(json.loads(found[1]))
         return reply

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
+from starling.tools.sim.history import json_lists
 from starling.tools.sim.history.clients import HistoryClient, keys_of
 from starling.tools.sim.history.machines import CLIENT_HOST, Machine
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
@@ -96,4 +97,6 @@ class Writers:
 def _stored(key: str, machines: Iterable[Machine]) -> set[Write]:
     entries = (each.node.server.databases[0].stored(key.encode()) for each in machines)
     lists = (entry.value for entry in entries if entry is not None)
+    if json_lists.is_json(key):
+        lists = (json_lists.elements(each.text()) for each in lists)
     return {(key, element.decode()) for each in lists for element in each}
