@@ -54,7 +54,7 @@ class Document(DeclaredValue):
         return new_match(None, 0, self.root)
 
     def replace(self, match: Match, node: Node) -> None:
-        """Replaces a value. That updates the match and its parents, but no other matches of the same values."""
+        """Replaces a value. That updates the match and its parents, but no other match."""
         match.node = node
         while match.parent is not None:
             key, match = match.key, match.parent
