@@ -93,6 +93,7 @@ class LibraryContext(Context):
         """
         try:
             self._flush()
+            self._unshare(has_ended=False)
             return call()
         finally:
             for key in self._keys():
@@ -103,12 +104,18 @@ class LibraryContext(Context):
         try:
             self._flush()
         finally:
-            seen: dict[int, Value] = {}
             for key in self._keys():
-                key.finish(seen)
+                key.delete_if_empty()
+            self._unshare(has_ended=True)
             for recorder in self._recorders.values():
                 recorder.keys.clear()
             self._handles.clear()
+
+    def _unshare(self, *, has_ended: bool) -> None:
+        """If two keys held one object, a built-in command would change both, but only on this node."""
+        seen: dict[int, Value] = {}
+        for key in self._keys():
+            key.unshare(seen, has_ended=has_ended)
 
     def _flush(self) -> None:
         failure: Exception | None = None

@@ -68,6 +68,8 @@ class KeyEffects:
         self.key = key
         self._refusal = refusal
         self._is_exposed = False
+        self.may_share = False
+        """Whether the value came from the command, which may have it from a key that is not tracked."""
         self.reset()
 
     def reset(self) -> None:
@@ -184,18 +186,20 @@ class KeyEffects:
                 self.database.track_field_expiry(self.key, self._backup, is_new=True)
             self.database.set_expire(self.key, self._expire_ms)
 
-    def finish(self, seen: dict[int, Value]) -> None:
-        """Cleans up the key after a user-defined command has run.
+    def delete_if_empty(self) -> None:
+        """Deletes the key if a user-defined command has left its collection empty."""
+        if (value := self._value()) is not None and is_empty(value):
+            self.database.discard(self.key)
 
-        If the key's collection is now empty, the key is deleted. If the command stored one object under two
-        keys, this key gets its own copy. `seen` holds the values of the command's other keys, by id().
-        """
+    def unshare(self, seen: dict[int, Value], *, has_ended: bool) -> None:
+        """Gives the key its own copy if it `may_share` its value, or that is in `seen`, by id()."""
         entry = self.database.stored(self.key)
         if entry is None or isinstance(value := entry.value, bytes):
             return
-        if is_empty(value):
-            self.database.discard(self.key)
-        elif id(value) in seen:
+        # Until the command has ended, it may still edit a string or stream that it has stored.
+        kinds = (bytearray, Stream, DeclaredValue) if has_ended else DeclaredValue
+        if id(value) in seen or (self.may_share and isinstance(value, kinds)):
+            self.may_share = False
             entry.value = value.copy()
             self.database.track_field_expiry(self.key, entry.value, is_new=True)
         seen[id(value)] = value

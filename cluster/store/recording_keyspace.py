@@ -15,7 +15,6 @@ from starling.cluster.store.key_entry import CollectionView, KeyEntry
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Collection
-from starling.protocol.value_types import DeclaredValue
 
 Handles: TypeAlias = dict[int, tuple[CollectionView, KeyEffects]]
 """The collection handles that a command has got or stored, by id(), each with the key it was last seen at."""
@@ -97,8 +96,6 @@ class Recorder:
         for expire_ms in (*args, *kwargs.values()):
             _check_expiry(expire_ms)
         self._check_writable(key)
-        if isinstance(value, DeclaredValue):
-            value = value.copy()  # Otherwise a nested command would change both keys, but only on this node.
         self._detach_old_collection(key, value)
         source = self._other_holder(key, value)
         kept: Any = None if source is None or isinstance(value, bytes) else value.copy()
@@ -106,6 +103,7 @@ class Recorder:
         if source is not None:
             source.value = kept  # Storing a handle moves its collection, which would leave that key empty.
         self.track(key).replaced()
+        self.track(key).may_share = True
         if isinstance(value, CollectionView):
             self._handles[id(value)] = value, self.track(key)
         return result

@@ -412,3 +412,46 @@ def test_a_large_collection_has_its_type_name():
     pair = Pair(lambda ctx: names.append(type_name(ctx.db.get(b"l"))), size=200)
     pair.call("CUSTOM", "s")
     assert names == [b"list"]
+
+
+@pytest.mark.parametrize("size", [3, 140])
+@pytest.mark.parametrize("request_", ["APPEND s !", "XADD x 999-0 f v"])
+def test_a_nested_command_changes_only_one_of_two_keys_that_got_the_same_value(request_, size):
+    def body(ctx):
+        ctx.db.put(b"copy", ctx.db.get(request_.split()[1].encode()))
+        run(ctx, lambda redis: redis.call(*request_.split()))
+
+    pair = Pair(body, size=size)
+    before = content(pair.primary)[0, request_.split()[1].encode()]
+    assert pair.call("CUSTOM", "k") == OK
+    assert content(pair.primary)[0, b"copy"] == before
+    pair.replicate()
+
+
+@pytest.mark.parametrize("request_", ["APPEND s !", "XADD x 999-0 f v", "JSON.NUMINCRBY j $ 1"])
+def test_a_value_is_not_shared_with_the_key_to_which_a_nested_command_moved_it(request_):
+    key = request_.split()[1].encode()
+
+    def body(ctx):
+        value = ctx.db.get(key)
+        run(ctx, lambda redis: redis.call("RENAME", key, "old"))
+        ctx.db.put(key, value)
+
+    pair = Pair(body)
+    pair.call("JSON.SET", "j", "$", "1")
+    before = pair.call("DUMP", key)
+    assert pair.call("CUSTOM", "k") == OK
+    pair.call(*request_.split())
+    assert pair.call("DUMP", "old") == before != pair.call("DUMP", key)
+
+
+def test_a_stored_string_can_still_be_edited_after_a_nested_command():
+    def body(ctx):
+        ctx.db.put(b"s", value := bytearray(b"a"))
+        run(ctx, lambda redis: redis.call("EXPIRE", "s", 100))
+        value += b"b"
+
+    pair = Pair(body)
+    pair.call("CUSTOM", "k")
+    assert pair.call("GET", "s") == b"ab"
+    pair.replicate()
