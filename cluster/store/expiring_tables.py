@@ -71,6 +71,8 @@ class ExpiringTables(SlotTables):
 
     def set_expire(self, key: bytes, at_ms: int) -> None:
         """Sets the expiry of an existing key in unix milliseconds. 0 removes the TTL."""
+        if self.ledger is not None:
+            self.ledger.report(self.slots, key)
         number = key_slot(key)
         slot = self.slots[number]
         entry = slot.get(key)

@@ -84,6 +84,7 @@ class KeyEffects:
             self._take_snapshot()
 
     def _take_snapshot(self) -> None:
+        self.database.report_change(self.key)
         value = self._value()
         self._snapshot = _content(value)
         if value is not None and self._refusal() is not None:
@@ -138,6 +139,7 @@ class KeyEffects:
         if not all(isinstance(each, bytes) for each in arguments):
             raise TypeError("the elements of a collection must be bytes")
         self.check_writable()
+        self.database.report_change(self.key)
         length = len(value)
         result = getattr(value, method)(*args, **kwargs)
         is_no_op = len(value) == length and name not in (b"HSET", b"ZADD", b"LSET")
@@ -154,6 +156,8 @@ class KeyEffects:
         must not accept writes to it. In that case this method undoes the change and raises the error from the
         `refusal` callback.
         """
+        if self._is_exposed:  # An observer may have seen an edit that the command has since taken back.
+            self.database.report_change(self.key)
         entry = self.database.stored(self.key)
         value, expire_ms = (None, 0) if entry is None else (entry.value, entry.expire_ms)
         is_whole = self._is_replaced or (

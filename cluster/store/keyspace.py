@@ -112,7 +112,7 @@ class Keyspace(ExpiringTables):
     def typed(self, key: bytes, kind: type[_V]) -> _V | None:
         """Returns the value for reading, or None if missing. Raises WRONGTYPE unless it is a `kind`."""
         if self.ledger is not None:  # Some reads change the size, such as XREADGROUP and a first SSCAN.
-            self.ledger.report(self.slots, key)
+            self.ledger.report_size(self.slots, key)
         value = self.get(key)
         if value is None or type(value) is kind:
             return value
@@ -165,7 +165,7 @@ class Keyspace(ExpiringTables):
             value = None if entry is None else value_in(entry)
         else:
             if self.ledger is not None:
-                self.ledger.report(self.slots, key)
+                self.ledger.report_size(self.slots, key)
             value = self.get(key)
         if value is None or type(value) is Hash:
             return value
@@ -250,7 +250,7 @@ class Keyspace(ExpiringTables):
     def empty_copy(self) -> Keyspace:
         """Returns a new, empty database that can later be swapped with this one."""
         created = Keyspace(self.clock, self.index)
-        created.ledger = None if self.ledger is None else Ledger()
+        created.ledger = None if self.sizes() is None else Ledger()
         return created
 
     def detach_all(self) -> Keyspace:

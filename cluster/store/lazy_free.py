@@ -51,6 +51,10 @@ class LazyFreeQueue:
         """Queues the table of a dropped slot, however small: thousands may be dropped at once."""
         self._enqueue(_free_slot(slot, len(slot) * REMAINING_DIVISOR, self._count_freed), len(slot))
 
+    def add_steps(self, steps: Iterator[bool]) -> None:
+        """Queues other work that frees memory. It yields True after each step."""
+        self._enqueue(steps, 0)
+
     def add_databases(self, databases: Iterable[Keyspace]) -> None:
         """Queues the contents of flushed databases, which no client can see any more, to be freed in steps.
 

@@ -72,6 +72,8 @@ class Ledger:
             self._reported_earlier, self._reported = self._reported, set()
         self._reported.add(key)
 
+    report_size = report
+
     def total_bytes(self, slots: list[Slot], expiry: ExpiryIndex) -> int:
         """Returns the malloc'd bytes of the keys, the slot tables, the expiry index and the ledger itself."""
         self._update(slots, self._reported | self._reported_earlier)

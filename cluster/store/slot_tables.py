@@ -16,6 +16,7 @@ from starling.cluster.store.expiry import ExpiryIndex
 from starling.cluster.store.field_expiry import FieldExpiry
 from starling.cluster.store.key_entry import KeyEntry, collection_in, expiry_of
 from starling.cluster.store.ledger import Ledger
+from starling.cluster.store.observer import KeyObserver
 from starling.cluster.store.random_keys import RandomKeys
 from starling.cluster.store.scan import key_batches, scan_slots
 from starling.cluster.store.table import Slot
@@ -63,8 +64,8 @@ class SlotTables:
         self.expiry = ExpiryIndex()
         self.field_expiry = FieldExpiry()
         self.lazy_free: LazyFree | None = None
-        self.ledger: Ledger | None = None
-        """Keeps the sizes of the keys. It exists only where the allocator cannot report its total."""
+        self.ledger: Ledger | KeyObserver | None = None
+        """What each change of a key is reported to."""
         self._random = RandomKeys(expiring_only=False)
         self._random_expiring = RandomKeys(expiring_only=True)
 
@@ -171,14 +172,47 @@ class SlotTables:
             + self._random_expiring.fixed_bytes()
         )
 
+    def observe(self, observer: KeyObserver | None) -> None:
+        """Sets or removes the observer. It stays with this database when the keys are swapped."""
+        sizes = self.sizes()
+        self.ledger = observer
+        self._set_sizes(sizes)
+
+    def sizes(self) -> Ledger | None:
+        """Returns the ledger of key sizes. It exists only where the allocator cannot report its total."""
+        return self.ledger.sizes if isinstance(self.ledger, KeyObserver) else self.ledger
+
+    def _set_sizes(self, sizes: Ledger | None) -> None:
+        if isinstance(self.ledger, KeyObserver):
+            self.ledger.sizes = sizes
+        else:
+            self.ledger = sizes
+
+    def report_change(self, key: bytes) -> None:
+        """Reports an edit of a value that the latest lookup for writing did not return."""
+        if self.ledger is not None:
+            self.ledger.report(self.slots, key)
+
+    def _report_slot(self, keys: Slot) -> None:
+        if isinstance(self.ledger, KeyObserver):
+            self.ledger.report_slot(keys)
+
+    def _keys_replaced(self, sizes: Ledger | None) -> None:
+        self._forget_samples()
+        self._set_sizes(sizes)
+        if isinstance(self.ledger, KeyObserver):
+            self.ledger.report_all()
+
     def ledger_bytes(self) -> int:
         """Returns the bytes that the keys take from malloc. The first call starts the ledger for that."""
-        if self.ledger is None:
-            self.ledger = Ledger()
+        sizes = self.sizes()
+        if sizes is None:
+            sizes = Ledger()
+            self._set_sizes(sizes)
             for slot in self.filled_slots() if self.stored_count() else ():
                 for key in self.slots[slot]:
-                    self.ledger.report(self.slots, key)
-        return self.ledger.total_bytes(self.slots, self.expiry) if self.may_have_keys() else 0
+                    sizes.report(self.slots, key)
+        return sizes.total_bytes(self.slots, self.expiry) if self.may_have_keys() else 0
 
     def slot_count(self, slot: int) -> int:
         """Returns the number of keys in a slot, including expired keys that are still stored."""
@@ -218,11 +252,10 @@ class SlotTables:
     def clear(self) -> None:
         """Deletes all keys."""
         self.slots, self._filled, self._count = _EMPTY_SLOTS, _NONE_FILLED, 0
-        self.ledger = None if self.ledger is None else Ledger()
         self.expiry = ExpiryIndex()
         self.field_expiry.clear()
         self._postponed_hashes.clear()
-        self._forget_samples()
+        self._keys_replaced(None if self.sizes() is None else Ledger())
 
     def _forget_samples(self) -> None:
         self._random.reset()
@@ -236,19 +269,20 @@ class SlotTables:
         self.slots, other.slots = other.slots, self.slots
         self._filled, other._filled = other._filled, self._filled
         self._count, other._count = other._count, self._count
-        self.ledger, other.ledger = other.ledger, self.ledger
         self.expiry, other.expiry = other.expiry, self.expiry
         self.field_expiry.swap(other.field_expiry)
         for each, slot in hidden:
             each.hide_slot(slot)
-        self._forget_samples()
-        other._forget_samples()
+        sizes = self.sizes()
+        self._keys_replaced(other.sizes())
+        other._keys_replaced(sizes)
 
     def hide_slot(self, slot: int) -> None:
         """Hides a slot's present and future keys until reveal_slot(), even across clear() and swap()."""
         self.hidden_slots.add(slot)
         keys = self.slots[slot]
         if keys.count and not keys.is_hidden:
+            self._report_slot(keys)
             self.expiry.remove_slot(slot, keys)
             self._count -= keys.count
             self._filled[slot], keys.is_hidden = _HIDDEN, True
@@ -258,6 +292,7 @@ class SlotTables:
         self.hidden_slots.discard(slot)
         keys = self.slots[slot]
         if keys.is_hidden:
+            self._report_slot(keys)
             self._filled[slot], keys.is_hidden = _VISIBLE, False
             self._count += keys.count
             self.expiry.update(slot, keys, keys.expiring)
@@ -271,6 +306,7 @@ class SlotTables:
         count = dropped.count
         if not count:
             return 0
+        self._report_slot(dropped)
         self.slots[slot] = _EMPTY_SLOT
         self._filled[slot] = 0
         self._postponed_hashes.pop(slot, None)
@@ -282,7 +318,7 @@ class SlotTables:
                 if self.expiry.local is not None:
                     self.expiry.set_local(key, 0)
                 if self.ledger is not None:
-                    self.ledger.report(self.slots, key)
+                    self.ledger.report_size(self.slots, key)
         if self.lazy_free is not None:
             self.lazy_free.add_slot(dropped)
         return count

@@ -141,6 +141,8 @@ def _mset(ctx: Context, args: tuple[bytes, ...]) -> Reply:
             written[key] = Document(text)
             ctx.db.replace_value(key, written[key])
         else:
+            if ctx.db.ledger is not None:
+                ctx.db.report_change(key)
             update.is_stale, update.argv = key in written, argv
             update.document = written.setdefault(key, update.document)
             _store(update, name, text, merges=False)
