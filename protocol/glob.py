@@ -120,6 +120,12 @@ def is_plain(pattern: bytes) -> bool:
     return _SPECIAL.isdisjoint(pattern)
 
 
+def covers_prefix(pattern: bytes, prefix: bytes) -> bool:
+    """Returns whether the pattern matches every text that begins with `prefix`."""
+    ends_open = _SINGLE.sub(b"?", pattern).endswith(b"*")
+    return ends_open and (pattern == b"*" or bool(matcher(pattern)(prefix)))
+
+
 def can_match_prefix(pattern: bytes, prefix: bytes) -> bool:
     """Returns whether the pattern allows a text to begin with `prefix`."""
     at = 0

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.xdist_group("tidy")  # One worker parses all files once
 ROOT = Path(__file__).parents[1]
 SOURCES = ("protocol", "cluster", "tools")
 BELOW_NODE = ("protocol", *(f"cluster/{layer}" for layer in (
-    "spec", "core", "store", "session", "replication", "scripting", "server", "commands", "engine"
+    "spec", "core", "store", "session", "replication", "scripting", "search", "server", "commands", "engine"
 )))  # fmt: skip
 
 FUNCTION_LINES_MAX = 60

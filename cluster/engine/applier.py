@@ -15,6 +15,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.rdb.foreign import type_of_command
 from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.search_definitions import definition_change
 
 Run = Callable[[Session, list[bytes]], Reply]
 _NO_ARGUMENTS: list[bytes] = []
@@ -95,12 +96,23 @@ class Applier:
         if len(argv) == 2 and argv[0].upper() == b"SELECT" and argv[1].isdigit() and len(argv[1]) < 10:
             self._missing_database = argv[1]
             return
+        if (change := definition_change(argv)) is not None:
+            self._after_definition(change, reply if change == argv else self._run(self.session, change))
+            return
         commands = translate(argv, self._server.databases, self.session.database)
         if commands is None:
             self._report_error(argv, reply)
             return
         for command in commands:
             self._apply(command)
+
+    def _after_definition(self, argv: list[bytes], reply: Reply) -> None:
+        """Redis may have an index that this node cannot have. The keys are still the same on both."""
+        if type(reply) is ErrorReply:
+            what, reason = f"{argv[0].decode()} {quote_key(argv[1])}", reply.decode(errors="replace")
+            self._server.host.log("warning", f"Skipped {what} from the primary or the AOF: {reason}")
+            if argv[0] == b"FT.ALIASUPDATE":  # The alias must not lead to the previous index.
+                self._run(self.session, [b"FT.ALIASDEL", argv[1]])
 
     def _report_error(self, argv: list[bytes], reply: ErrorReply) -> None:
         server = self._server

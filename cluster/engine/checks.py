@@ -181,7 +181,9 @@ def check_slot(server: Server, request: Request) -> Reply:
     keys = keys_of(request.entry, request.argv, request.queued)
     slot = common_slot(keys if server.is_sharded else keys[:1])
     if slot == NO_KEYS:
-        return PASS
+        if server.is_sharded or not _spans_slots(request):
+            return PASS
+        slot = 0
     if slot == SEVERAL_SLOTS:
         return ErrorReply(b"CROSSSLOT Keys in request don't hash to the same slot")
     missing = 0
@@ -210,6 +212,10 @@ def check_slot(server: Server, request: Request) -> Reply:
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
         return HAND_OVER_STUCK if session.address == SCRIPT_ADDRESS else _await_hand_over(server)
     return PASS
+
+
+def _spans_slots(request: Request) -> bool:
+    return request.entry.spans_slots or bool([1 for entry, _ in request.queued if entry.spans_slots])
 
 
 def count_missing(server: Server, session: Session, slot: int, keys: list[bytes]) -> int:
@@ -402,7 +408,7 @@ def check_data_usable(server: Server, request: Request) -> Reply:
         return PASS
     # This replica is new or has restarted empty, and would deny keys that exist.
     reads_keys = not request.any("pubsub") and keys_of(request.entry, request.argv, request.queued)
-    return NO_USABLE_DATA if reads_keys and not server.stored_count() else PASS
+    return NO_USABLE_DATA if (reads_keys or _spans_slots(request)) and not server.stored_count() else PASS
 
 
 def check_busy_script(server: Server, request: Request) -> Reply:

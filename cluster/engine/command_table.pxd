@@ -17,7 +17,7 @@ cdef class CommandEntry:
     cdef public int argc_min, first_arg_index, targets, first_key, last_key, key_step
     cdef public int count_index, counted_offset, counted_step
     cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, allowed_in_scripts, runs_scripts, implies_asking, only_reads
-    cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots
+    cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots, spans_slots
 
     cpdef bint can_run(self, Py_ssize_t argc) except -1
     @cython.locals(index=cython.int, step=cython.int, last=cython.int, slot=cython.int)

@@ -97,6 +97,7 @@ class CommandEntry:
         "only_reads",
         "replaced",
         "runs_scripts",
+        "spans_slots",
         "spec",
         "stats",
         "subcommands",
@@ -121,6 +122,7 @@ class CommandEntry:
         self.is_queued = spec.name not in UNQUEUED and "no_multi" not in self.flags
         self.is_keyed = bool(spec.key_specs) or spec.key_finder is not None
         self.may_cross_slots = self.is_keyed and not 0 < self.first_key == self.last_key
+        self.spans_slots = spec.spans_slots
         self.writes = spec.writes
         self.may_replicate = spec.writes or "may_replicate" in self.flags
         # Pub/sub messages must reach subscribers on replicas, but must not be replayed from the AOF.

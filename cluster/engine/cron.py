@@ -58,6 +58,8 @@ class EngineCron:
             return
         try:
             self._retry_postponed()
+            if server.search.indexes:
+                server.search.tick()
             if server.tracking.is_used:
                 server.tracking.shrink(server.options.tracking_table_max_keys)
         finally:  # An error in one task must not stop expiry or the timeouts of blocked clients.

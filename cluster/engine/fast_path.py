@@ -105,7 +105,7 @@ class FastPath:
         assert self._core is not None and self._serving_slots is not None
         slot = session.slot = entry.slot(argv) if entry.is_keyed else _NO_KEYS
         if slot < 0:
-            if slot == _NO_KEYS:
+            if slot == _NO_KEYS and (self._server.is_sharded or not entry.spans_slots):
                 return not ((entry.writes or entry.runs_scripts) and self._server.slot_state.holds_writes)
             if self._server.is_sharded:
                 return is_split_read(session, entry) and serves_all(self._serving_slots, argv)

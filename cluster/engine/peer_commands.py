@@ -12,6 +12,7 @@ from typing import Final
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.integers import parse_integer
 from starling.protocol.keyslot import SLOTS
+from starling.protocol.search_definitions import definition_change
 
 _DELETED_PER_COMMAND: Final = 1000
 _SLOT_DELETIONS: Final = (b"TRIMSLOTS", b"CLUSTER FLUSHSLOT")
@@ -24,7 +25,7 @@ def _name(argv: list[bytes]) -> bytes:
 
 def is_translated(argv: list[bytes]) -> bool:
     """Whether this is a well-formed command that is missing from the command table, but can be applied."""
-    return translate(argv, (), 0) is not None
+    return translate(argv, (), 0) is not None or definition_change(argv) is not None
 
 
 def translate(argv: list[bytes], databases: Sequence[Keyspace], selected: int) -> list[list[bytes]] | None:

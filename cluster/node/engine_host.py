@@ -197,6 +197,9 @@ class NodeEngineHost:
     def in_background(self, job: Iterator[object]) -> None:
         self._background.add(job)
 
+    def in_foreground(self, job: Iterator[object]) -> None:
+        self._background.add(job, is_awaited=True)
+
     def migrate(self, session: Session, request: Migration) -> None:
         self._node.transfers.start(session, request)
 

@@ -71,12 +71,16 @@ _BANNER = r"""
 _GC_YOUNG_OBJECTS = 5_000
 _GC_NEVER = 1 << 30
 _GC_INTERVAL_MS = 50
+_BLAS_THREADS = ("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
+"""The first vector index imports numpy, whose BLAS would start a thread per core, and again after a fork."""
 
 
 def main(argv: list[str]) -> int:
     """Runs one node and returns its exit code. `argv` excludes the program name."""
     if argv and (code := _handle_info_flags(argv)) is not None:
         return code
+    for name in _BLAS_THREADS:
+        os.environ.setdefault(name, os.environ.get("OMP_NUM_THREADS", "1"))
     line = config_file.read_command_line(argv)
     options = ServerOptions()
     startup = Startup(

@@ -12,6 +12,7 @@ cdef dict _FEATURE_OF_TYPE
 
 @cython.locals(server=Server, primary_side=PrimarySide, replica=Replica, is_missing=bint)
 cpdef use_feature(Context ctx, object feature)
+cpdef record_feature(Server server, object feature)
 cpdef use_value(Context ctx, object value)
 @cython.locals(slot=Slot, entry=KeyEntry, keys=list)
 cdef bint _has_key_of_type(Server server, object kind) except -1

@@ -30,6 +30,11 @@ def use_feature(ctx: Context, feature: int) -> None:
         is_missing |= replica.lacking != 0
     if is_missing:
         _protect_older_nodes(ctx, Capability(feature))
+    record_feature(server, feature)
+
+
+def record_feature(server: Server, feature: int) -> None:
+    """Notes that the next write needs this capability, so that no replica without it resumes before that."""
     formats = server.replication.formats
     formats.feature_offsets[feature] = server.replication.offset + 1
     formats.held_features |= feature
@@ -76,6 +81,8 @@ def _older_replica(replicas: list[Replica]) -> str:
 
 def sync_obstacle(server: Server, replica: Replica) -> str:
     """Says why a replica could not load our data, or returns "". It would drop its own before it noticed."""
+    if replica.lacking & Capability.SEARCH and server.search:
+        return "there are search indexes, which the replica's older release cannot keep. Upgrade it"
     formats = server.replication.formats
     for kind, feature in _FEATURE_OF_TYPE.items():
         if replica.lacking & feature & formats.held_features:

@@ -212,6 +212,9 @@ class Host(Protocol):
     def in_background(self, job: Iterator[object]) -> None:
         """Advances `job` to its end, one item at a time between requests, starting after this returns."""
 
+    def in_foreground(self, job: Iterator[object]) -> None:
+        """Like in_background(), for a job that a client waits for. It gets all the time that is left."""
+
     def option_changed(self, name: str) -> None:
         """Applies CONFIG SET of an option that affects the I/O layer, such as port or maxclients."""
 

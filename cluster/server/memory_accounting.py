@@ -29,6 +29,7 @@ from typing import NamedTuple, Protocol
 
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.observer import KeyObserver
 
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
@@ -202,6 +203,9 @@ class MemoryAccounting:
         if counted.has_large_bytes:
             lua = self._lua_bytes() if counted.includes_native_libraries else 0
             large = counted.large_bytes - self._start.large_bytes - lua
+            observer = self._databases[0].ledger if self._databases else None
+            if isinstance(observer, KeyObserver) and not counted.includes_native_libraries:
+                large += observer.native_bytes
         else:
             large = self._add_up_large_bytes() + tables
         large -= min(tables, UNCOUNTED_TABLES_BYTES_MAX)
@@ -213,7 +217,7 @@ class MemoryAccounting:
         total = self._buffer_bytes()
         for database in self._databases:
             size = database.ledger_bytes()
-            ledger, until_ns = database.ledger, self._clock.stopwatch_ns() + LEDGER_WORK_NS
+            ledger, until_ns = database.sizes(), self._clock.stopwatch_ns() + LEDGER_WORK_NS
             if ledger is not None and ledger.measure_next(database.slots):
                 while self._clock.stopwatch_ns() < until_ns and ledger.measure_next(database.slots):
                     pass

@@ -14,6 +14,7 @@ from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
 from starling.cluster.replication.primary_side import PrimarySide
 from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
+from starling.cluster.search.catalog import Catalog, Environment
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.buffers import Buffers, allowance_bytes, with_slack
 from starling.cluster.server.cluster_events import ClusterEvents
@@ -204,6 +205,7 @@ class Server:
         "runner",
         "save_failed",
         "scripting",
+        "search",
         "sentinel",
         "sessions",
         "sharing",
@@ -238,15 +240,13 @@ class Server:
         self.clock = clock
         self.random = random
         self.databases = databases
-        self.lazy_free = LazyFreeQueue(host.in_background)
-        for each in databases:
-            each.lazy_free = self.lazy_free
         self.replication = replication
         self.primary_side = PrimarySide(replication, options)
         self.replica_side = ReplicaSide(replication, options)
         self.core = core
         self.is_sharded = core is not None and not options.cluster_unsharded
         self.host = host
+        self._build_data_state()
         self.runner: Runner
         self.scripting: Scripting
         self.started_ms = started_ms
@@ -277,11 +277,27 @@ class Server:
             databases,
             self.waiting_bytes,
             lambda: self.scripting.allocated_bytes,
-            self.buffer_bytes,
+            lambda: self.buffer_bytes() + self.search.memory_bytes(),
         )
         self.perform_evictions: Callable[[], bool]
         self.slow_threshold_usec = self.min_replicas = self.tracked_keys_max = 0
         self._init_conditions()
+
+    def _build_data_state(self) -> None:
+        in_background = self.host.in_background
+        self.lazy_free = LazyFreeQueue(in_background)
+        for each in self.databases:
+            each.lazy_free = self.lazy_free
+        self.search = Catalog(
+            Environment(
+                self.databases[0],
+                self.lazy_free,
+                in_background,
+                lambda: self.options.maxmemory if self.near_limit else 0,
+                self.internal_error,
+                lambda: allowance_bytes(self.options.maxmemory or 4 << 30),
+            )
+        )
 
     def _init_conditions(self) -> None:
         self.is_loading = False
@@ -476,6 +492,7 @@ class Server:
         """Empties all databases because this node has left its shard, and notifies the clients that watch,
         cache or wait for their keys. Nothing is propagated.
         """
+        self.search.clear()
         for database in self.databases:
             self.dirty += len(database)
             self.lazy_free.add_databases([database.detach_all()])
@@ -545,6 +562,7 @@ class Server:
         """
         buffers = self.buffers
         requests, output = buffers.client_bytes()
+        output += self.search.replies.size_bytes
         queued = self.bus_bytes() + buffers.write_ack_bytes() + buffers.tunnel_bytes()
         queued += min(output + self.tracking.size_bytes(), allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + requests
@@ -565,6 +583,7 @@ class Server:
             + self.aof_buffer.memory_bytes()
             + sum([each() for each in self.primary_side.migration_buffers])
             + self.bus_bytes()
+            + self.search.replies.size_bytes
             + self.buffers.write_ack_bytes()
         )
         for session in self.sessions.values():

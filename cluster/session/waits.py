@@ -22,10 +22,12 @@ class WaitReason(IntEnum):
     """A passing state of this node has postponed the request, such as the hand-over of its slot."""
     PEERS = auto()
     """The request has taken effect, and awaits other nodes: MIGRATE, CLUSTER SETSLOT or a shared change."""
+    QUERY = auto()
+    """A long search runs in time slices."""
 
 
 BLOCKS_IN_REDIS: Final = frozenset(
-    (WaitReason.KEYS, WaitReason.REPLICAS, WaitReason.SHUTDOWN, WaitReason.PAUSE)
+    (WaitReason.KEYS, WaitReason.REPLICAS, WaitReason.SHUTDOWN, WaitReason.PAUSE, WaitReason.QUERY)
 )
 """The end of a client's input cancels only these waits. During the others, Redis would not read."""
 

@@ -46,6 +46,7 @@ _CATEGORY_OF_GROUP = {
     "transactions": "transaction",
     "scripting": "scripting",
     "pubsub": "pubsub",
+    "search": "search",
 }
 
 
@@ -224,6 +225,14 @@ class CommandSpec:
             found.add("read")
         found.add("fast" if "fast" in self.flags else "slow")
         return tuple(sorted(token for token in found if f"-{token}" not in declared))
+
+    @property
+    def spans_slots(self) -> bool:
+        """Whether an unsharded cluster redirects this command without keys as if it had some.
+
+        Clients send FT.INFO and FT._LIST to a random node, and a cursor exists only where it was opened.
+        """
+        return self.group == "search" and not self.name.startswith(("ft.info", "ft._list", "ft.cursor"))
 
     @property
     def argc_min(self) -> int:

@@ -12,7 +12,7 @@ class Module(NamedTuple):
     version: int
 
 
-MODULE_OF_GROUP: Final = {"json": Module("ReJSON", 20803)}
+MODULE_OF_GROUP: Final = {"json": Module("ReJSON", 20803), "search": Module("search", 21005)}
 """The module that has each group of commands in Redis."""
 
 MODULE_LIST: Final[list[Reply]] = [

@@ -90,9 +90,12 @@ class Capability(IntFlag):
     JSON = 1 << 21
     """The node stores JSON documents and applies the JSON commands."""
 
+    SEARCH = 1 << 22
+    """The node stores the definitions of search indexes and applies the FT commands."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))
 """All optional cluster bus features defined here. A node of this release advertises every one."""
-DATA_FEATURES: Final = Capability.JSON.value
+DATA_FEATURES: Final = (Capability.JSON | Capability.SEARCH).value
 """The capabilities without which a node cannot hold some data. See cluster/server/features.py."""

@@ -16,7 +16,7 @@ _ALL = 1 << 20
 
 
 def contents(server: Server, now_ms: int) -> dict:
-    """Returns the function libraries and all stored keys. That includes expired keys: one that remains only
+    """Returns the libraries, indexes and all stored keys. That includes expired keys: one that remains only
     on a copy would be the starting value of the next write there.
     """
     libraries = server.scripting.libraries.by_name
@@ -27,6 +27,8 @@ def contents(server: Server, now_ms: int) -> dict:
             entry = database.stored(key)
             found[database.index, key] = {"expiry": entry.expire_ms, "value": _value(entry.value, now_ms)}
     assert len(found) == len(libraries) + server.stored_count()
+    if server.search:
+        found["search", "definitions"] = server.search.commands()
     return found
 
 

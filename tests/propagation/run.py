@@ -369,7 +369,10 @@ class Run:
     @staticmethod
     def _check_log(world: SimWorld) -> None:
         for line in world.lines:
-            if "Failed to apply" in line or "Internal error" in line or "can't serve it" in line:
+            if any(
+                each in line
+                for each in ("Failed to apply", "Skipped FT.", "Internal error", "can't serve it")
+            ):
                 raise Differs(f"{world.host} logged: {line}")
         world.lines.clear()
 

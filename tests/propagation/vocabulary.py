@@ -74,7 +74,21 @@ VALUES = {
 }
 """The values of each argument in a command's declared syntax, by `group:name`, name or numeric type."""
 
+_SEARCHES = {
+    "create _createifnx": ["h PREFIX 1 hash: SCHEMA <field> TAG", "j ON JSON SCHEMA $.n AS n NUMERIC"],
+    "alter _alterifnx": ["h SCHEMA ADD <field> TEXT"],
+    "dropindex _dropindexifx": ["h DD", "x"],
+    "drop _dropifx": ["j", "x KEEPDOCS"],
+    "aliasadd _aliasaddifnx aliasupdate": ["x h", "x j"],
+    "aliasdel _aliasdelifx info": ["x"],
+    "search aggregate": ["h *", "j *"],
+    "tagvals": ["h <field>"],
+    "cursor|read cursor|del": ["h 1"],
+}
+
 TEMPLATES = {
+    **{f"ft.{name}": [f"FT.{name.upper().replace('|', ' ')} {args}" for args in choices]
+       for names, choices in _SEARCHES.items() for name in names.split()},
     "select": ["SELECT <db>", "SELECT 0"],
     "auth": ["AUTH default any"],
     "hello": ["HELLO 2", "HELLO 3"],

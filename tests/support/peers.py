@@ -36,5 +36,5 @@ def peer_program(peer: str, program: str = "server") -> str:
 
 
 def modules_program() -> str:
-    """Returns the path of a redis-server that has the JSON module, or skips the test."""
+    """Returns the path of a redis-server that has the JSON and Search modules, or skips the test."""
     return os.environ.get("STARLING_MODULES_SERVER") or pytest.skip("STARLING_MODULES_SERVER is not set")

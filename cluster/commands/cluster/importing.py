@@ -32,6 +32,8 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
         case [b"START"]:
             if not stage.name and (server.stored_count() or server.scripting.libraries.has_unshared()):
                 raise CommandError("ERR The cluster has keys or functions")
+            if not stage.name and server.search:
+                raise CommandError("ERR The cluster has search indexes, which an import would drop")
             if server.slot_state.marks or (server.core and server.core.slot_map.own_migrations):
                 raise CommandError("TRYAGAIN Slots are being migrated")
             stage.importer = ctx.session.id, server.replication.id

@@ -195,19 +195,22 @@ def _do_nothing(_ctx: Context, _args: Sequence[bytes]) -> Reply:
 def _reload(ctx: Context, args: Sequence[bytes]) -> Reply:
     """Handles DEBUG RELOAD: saves the RDB file, unless NOSAVE is given, and loads it again.
 
-    With NOFLUSH, the file's keys and function libraries are added to the existing ones. A key in both is
+    With NOFLUSH, the file's keys, indexes and libraries are added to the existing ones. A key in both is
     replaced even without MERGE, where Redis would crash.
     """
     options = {arg.upper() for arg in args}
     if options - {b"MERGE", b"NOFLUSH", b"NOSAVE"}:
         raise CommandError("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
     flushes, libraries = b"NOFLUSH" not in options, ctx.server.scripting.libraries
-    kept = dict(libraries.by_name)
+    kept, indexes = dict(libraries.by_name), ctx.server.search.commands()
     if ctx.server.host.reload(saves=b"NOSAVE" not in options, flushes=flushes):
         _after_reload(ctx)  # A failed load empties the databases.
         raise CommandError(_RELOAD_FAILED)
     if flushes:
         return _after_reload(ctx)
+    loaded = ctx.server.search.commands()
+    names = {each[1] for each in loaded}
+    ctx.server.search.replace(loaded + [each for each in indexes if each[1] not in names])
     has_duplicates = not kept.keys().isdisjoint(libraries.by_name)
     libraries.by_name = kept | libraries.by_name
     if has_duplicates and b"MERGE" not in options:

@@ -32,7 +32,8 @@ KEY_NUMBER_FIELDS = {"range": ("lastkey", "keystep", "limit"), "keynum": ("keynu
          complexity=ALL_COMMANDS)  # fmt: skip
 def command_(ctx: Context) -> Reply:
     """Returns the arity, flags and key positions of all commands."""
-    return [_entry(ctx, describe, spec) for spec in _specs(ctx).values()]
+    build = _describer(ctx)
+    return [_entry(ctx, build, spec) for spec in _specs(ctx).values()]
 
 
 @command("COMMAND HELP", group="server", since="5.0.0", flags=FLAGS, acl="CONNECTION")
@@ -54,8 +55,8 @@ def command_info(ctx: Context, *names: bytes) -> Reply:
     """Returns the arity, flags and key positions of the given commands, or of all commands."""
     if not names:
         return command_(ctx)
-    found = (_find(ctx, name) for name in names)
-    return [None if spec is None else _entry(ctx, describe, spec) for spec in found]
+    found, build = (_find(ctx, name) for name in names), _describer(ctx)
+    return [None if spec is None else _entry(ctx, build, spec) for spec in found]
 
 
 @command("COMMAND DOCS", "[command-name+]", group="server", since="7.0.0", flags=FLAGS, acl="CONNECTION",
@@ -164,9 +165,18 @@ def _entry(ctx: Context, build: Callable[[CommandSpec], Reply], spec: CommandSpe
 # COMMAND INFO
 
 
-def describe(spec: CommandSpec) -> Reply:
+def _describer(ctx: Context) -> Callable[[CommandSpec], Reply]:
+    return describe if ctx.server.core is None or ctx.server.is_sharded else _describe_unsharded
+
+
+def _describe_unsharded(spec: CommandSpec) -> Reply:
+    """Shows an index's name as a key, because redis-py follows a redirect only for a command that has one."""
+    return describe(spec, (1, 1, 1) if spec.spans_slots else None)
+
+
+def describe(spec: CommandSpec, key_range: tuple[int, int, int] | None = None) -> Reply:
     """Builds one command's entry for COMMAND and COMMAND INFO."""
-    first, last, step = spec.key_range
+    first, last, step = key_range or spec.key_range
     flags = set(spec.flags)
     if spec.is_movable:
         flags.add("movablekeys")

@@ -353,6 +353,7 @@ class DataSet:
             return "A slot migration is being handed over"
         server.slot_state.on_loaded()  # The load may fail, or have no migration state, after the flush.
         if flushes:
+            server.search.clear()
             for database in server.databases:
                 database.clear()
         server.loading = True

@@ -13,7 +13,9 @@ from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.server import Server
+from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.dump import Loader
+from starling.protocol import search_definitions
 
 SLICE_NS = 5_000_000
 LOG_INTERVAL_MS = 5000
@@ -32,11 +34,25 @@ def finish_rdb(server: Server, log: Log, loader: Loader) -> None:
     """Adopts everything but the keys from a completely loaded RDB file, and logs what was skipped."""
     server.restore_libraries(loader.libraries)
     server.restore_slot_state(loader.aux)
+    _restore_indexes(server, log, loader.aux.get(search_definitions.AUX_FIELD, b""))
     server.replication.formats.loaded(loader.version, loader.aux)
     producer = loader.aux.get(b"redis-ver") or loader.aux.get(b"valkey-ver", b"unknown")
     log("notice", f"Loading RDB produced by version {producer.decode(errors='replace')}")
     for warning in loader.warnings():
         log("warning", warning)
+
+
+def _restore_indexes(server: Server, log: Log, field: bytes) -> None:
+    server.search.clear()
+    if field and server.is_sharded:
+        log("warning", "Skipped the search indexes of the snapshot, which a sharded cluster cannot have")
+    elif field:
+        try:
+            server.search.replace(search_definitions.decode(field))
+        except CommandError as error:
+            log("warning", f"Skipped a search index of the snapshot: {error.reply.decode(errors='replace')}")
+        except ValueError as error:
+            log("warning", f"Skipped a part of the snapshot: {error}")
 
 
 class Progress(Protocol):

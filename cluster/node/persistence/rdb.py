@@ -17,6 +17,7 @@ from starling.cluster.replication.primary import DATA, FUNCTIONS, RDB_PARTS
 from starling.cluster.server.server import Server
 from starling.cluster.spec.version import REDIS_VERSION
 from starling.cluster.store import dump
+from starling.protocol import search_definitions
 from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.rdb.errors import CorruptFile
 
@@ -258,6 +259,8 @@ class RdbPersistence:
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version
         aux |= self._server.replication.formats.aux_fields(version)
+        if self._server.search and DATA in parts:
+            aux[search_definitions.AUX_FIELD] = search_definitions.encode(self._server.search.commands())
         return dump.snapshot(
             self._server.databases if DATA in parts else (),
             aux,

@@ -103,7 +103,8 @@ def describe_data(server: Server) -> DataReport:
         is_drained = any(each.peer_shard_id == shard_id for each in exports)
         if is_drained or 2 * ours < len(slots):
             return DataReport(Position(), Content.NOTHING, DataState.EMPTY, primary_epoch=primary_epoch)
-    content = Content.FUNCTIONS if server.scripting.libraries.has_unshared() else Content.NOTHING
+    has_definitions = server.scripting.libraries.has_unshared() or server.search
+    content = Content.FUNCTIONS if has_definitions else Content.NOTHING
     replication = server.replication
     position = replication.position()
     if replication.divergence.error:

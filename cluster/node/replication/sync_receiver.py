@@ -359,6 +359,7 @@ def detach_databases(host: ReceiverHost, fresh: Sequence[Keyspace] = ()) -> list
     the old nor the new data does not count as modified.
     """
     server, old = host.server, []
+    server.search.clear()
     for database in server.databases:
         index = database.index
         old.append(database.detach_all())

@@ -24,6 +24,24 @@ class Background:
     """
 
     def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:
+        self._paced = _Queue(world, clock, after_slice, REST_MS)
+        self._awaited = _Queue(world, clock, after_slice, 0)
+
+    def add(self, job: Iterator[object], *, is_awaited: bool = False) -> None:
+        """Schedules a job, which runs until its iterator is exhausted. The jobs that clients wait for share
+        one slice in each iteration of the event loop, without a pause.
+        """
+        (self._awaited if is_awaited else self._paced).add(job)
+
+    def stop(self) -> None:
+        """Discards all unfinished jobs."""
+        self._paced.stop()
+        self._awaited.stop()
+
+
+class _Queue:
+    def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None], rest_ms: int) -> None:
+        self._rest_ms = rest_ms
         self._world = world
         self._clock = clock
         self._after_slice = after_slice
@@ -31,12 +49,10 @@ class Background:
         self._is_scheduled = False
 
     def add(self, job: Iterator[object]) -> None:
-        """Schedules a job, which runs until its iterator is exhausted."""
         self._jobs.append(job)
         self._schedule(self._world.now_ms())
 
     def stop(self) -> None:
-        """Discards all unfinished jobs."""
         self._jobs.clear()
 
     def _schedule(self, when_ms: int) -> None:
@@ -60,5 +76,5 @@ class Background:
             self._world.report_error("a background job", error)
         finally:
             if self._jobs:
-                self._schedule(self._world.now_ms() + REST_MS)
+                self._schedule(self._world.now_ms() + self._rest_ms)
             self._after_slice()

@@ -7,9 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-ABSENT_CATEGORIES: Final = frozenset(
-    ("array", "bloom", "cms", "cuckoo", "search", "tdigest", "timeseries", "topk")
-)
+ABSENT_CATEGORIES: Final = frozenset(("array", "bloom", "cms", "cuckoo", "tdigest", "timeseries", "topk"))
 
 _COMMANDS: Final = """
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext

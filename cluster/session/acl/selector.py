@@ -13,7 +13,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from starling.cluster.spec.command import CommandSpec
-from starling.protocol.glob import Glob, matcher
+from starling.protocol.glob import Glob, covers_prefix, matcher
 
 READ: Final = 1
 WRITE: Final = 2
@@ -148,6 +148,11 @@ class Selector:
     def permits_key(self, key: bytes, access: int) -> bool:
         """Returns whether a single key pattern grants all the READ and WRITE bits in `access`."""
         return self.all_keys or any(each.matches(key) for each in self.key_patterns(access))
+
+    def permits_prefix(self, prefix: bytes, access: int) -> bool:
+        """Like permits_key(), for all keys that begin with `prefix`."""
+        patterns = (pattern for pattern, allowed in self.keys.items() if allowed & access == access)
+        return self.all_keys or any(covers_prefix(pattern, prefix) for pattern in patterns)
 
     def key_patterns(self, access: int) -> list[Glob]:
         """Returns the patterns that grant all of `access`. For "~*", callers must check `all_keys`."""

@@ -16,7 +16,7 @@ WALL_CLOCK_READERS = (
     # Expiry, and the times that streams store and replicate
     *("store/", "commands/expirations", "commands/hashes/", "commands/keys/", "commands/streams/"),
     *("engine/cron", "engine/eviction", "server/context", "server/ttl_samples"),
-    "node/migration/keys/migrate",
+    *("node/migration/keys/migrate", "search/index", "search/snapshot"),
     # Timestamps in replies, logs and files
     *("commands/server/", "engine/executor", "server/acl_errors", "server/aof_buffer", "server/server"),
     *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/"),

@@ -107,7 +107,7 @@ def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
     assert link.written()[1:] == [
         encode_command([b"REPLCONF", b"listening-port", b"7001"]),
         encode_command(
-            b"REPLCONF capa eof capa psync2 capa field-ends capa features:2097152 "
+            b"REPLCONF capa eof capa psync2 capa field-ends capa features:6291456 "
             b"capa rdb-channel-repl version 9.0.0".split()
         ),
     ]
@@ -127,7 +127,7 @@ def test_the_handshake_sends_the_configured_credentials_and_address() -> None:
         encode_command([b"REPLCONF", b"listening-port", b"99"]),
         encode_command([b"REPLCONF", b"ip-address", b"1.2.3.4"]),
         encode_command(
-            b"REPLCONF capa eof capa psync2 capa field-ends capa features:2097152 "
+            b"REPLCONF capa eof capa psync2 capa field-ends capa features:6291456 "
             b"capa rdb-channel-repl version 9.0.0".split()
         ),
     ]

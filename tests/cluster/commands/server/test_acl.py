@@ -35,6 +35,6 @@ def test_categories(oracle: Oracle) -> None:
         return set(ours), {each.text for each in oracle.call("ACL", "CAT", *args).children}
 
     ours, theirs = categories()
-    assert ours == theirs | {name.encode() for name in declared_categories()}
+    assert ours == theirs | {b"search"} | {name.encode() for name in declared_categories()}
     ours, theirs = categories("hyperloglog")
     assert ours == theirs

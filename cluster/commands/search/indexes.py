@@ -1,0 +1,204 @@
+"""The commands that define indexes and aliases.
+
+As in Redis, they are propagated in forms that do nothing if their work is already done.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from starling.cluster.commands.search.access import (
+    before_change,
+    check_access,
+    find_index,
+    refuse_shards,
+    search_command,
+)
+from starling.cluster.server.context import Context
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.values.signals import handle_signals
+from starling.protocol.resp.types import OK, Reply
+
+if TYPE_CHECKING:
+    from starling.cluster.search.index import Index
+
+_adding = partial(search_command, flags="WRITE DENYOOM", complexity="O(1)")
+_removing = partial(search_command, flags="WRITE", complexity="O(1)")
+_building = partial(_adding, complexity="O(K) for K fields, and O(N) in the background for N keys")
+_dropping = partial(_removing, acl="DANGEROUS", complexity="O(1), or O(N) to delete N documents")
+
+_CREATE = """index [ON type={HASH | JSON}] [PREFIX prefixes=(count:integer prefix+)] [LANGUAGE language]
+    [SCORE score:double] [STOPWORDS stopwords=(count:integer [word]+)]
+    SCHEMA fields=(field type [option]+)+"""
+_ALTER = "index SCHEMA ADD definition+"
+_NO_TARGET = b"Unknown index name (or name is an alias itself)"
+
+
+def _changed(ctx: Context, *commands: list[bytes]) -> Reply:
+    ctx.server.dirty += 1
+    ctx.propagate_instead(commands)
+    return OK
+
+
+def _to_change(ctx: Context, name: bytes, missing: bytes) -> Index:
+    index = find_index(ctx, name, missing)
+    before_change(ctx, index.schema)
+    return index
+
+
+def _check_name(ctx: Context, name: bytes) -> None:
+    """A new index or alias must not take over the name by which other users reach their index."""
+    for names in (ctx.server.search.indexes, ctx.server.search.aliases):
+        if name in names:
+            check_access(ctx, names[name].schema)
+
+
+@_building("FT.CREATE", _CREATE)
+def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """Creates an index of the hashes or JSON documents whose keys have certain prefixes."""
+    from starling.cluster.search.definitions import parse_schema
+
+    refuse_shards(ctx)
+    if ctx.db.index:
+        raise CommandError("Cannot create index on db != 0")
+    if name in ctx.server.search.indexes:
+        raise CommandError("Index already exists")
+    schema = parse_schema(name, args)
+    _check_name(ctx, name)
+    before_change(ctx, schema)
+    ctx.server.search.create(schema, args)
+    return _changed(ctx, [b"FT._CREATEIFNX", name, *args])
+
+
+@_building("FT._CREATEIFNX", _CREATE)
+def create_if_new(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """An internal command that creates an index unless it exists."""
+    return OK if name in ctx.server.search.indexes else create(ctx, name, *args)
+
+
+@_building("FT.ALTER", _ALTER)
+def alter(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """Adds fields to an index."""
+    return _alter(ctx, name, args, if_new=False)
+
+
+@_building("FT._ALTERIFNX", _ALTER)
+def alter_if_new(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """An internal command that adds fields to an index unless it has them."""
+    return _alter(ctx, name, args, if_new=True)
+
+
+def _alter(ctx: Context, name: bytes, args: Sequence[bytes], *, if_new: bool) -> Reply:
+    from starling.cluster.search.definitions import altered_schema
+
+    index = _to_change(ctx, name, b"Unknown index name")
+    schema = altered_schema(index.schema, args, if_new=if_new)
+    if schema is index.schema:
+        return OK
+    ctx.server.search.alter(schema, args)
+    return _changed(ctx, [b"FT._ALTERIFNX", schema.name, *args])
+
+
+@_dropping("FT.DROPINDEX", "index [DD]")
+def drop_index(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """Deletes an index, and with DD its documents too."""
+    return _drop(ctx, name, deletes=_drop_option(ctx, args, b"DD") == b"DD")
+
+
+@_dropping("FT._DROPINDEXIFX", "index [DD]")
+def drop_index_if_exists(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """An internal command that runs FT.DROPINDEX if the index exists."""
+    return drop_index(ctx, name, *args) if ctx.server.search.find(name) else OK
+
+
+@_dropping("FT.DROP", "index [KEEPDOCS]")
+def drop(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """Deletes an index, and without KEEPDOCS its documents too."""
+    return _drop(ctx, name, deletes=not _drop_option(ctx, args, b"KEEPDOCS"))
+
+
+@_dropping("FT._DROPIFX", "index [KEEPDOCS]")
+def drop_if_exists(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """An internal command that runs FT.DROP if the index exists."""
+    return drop(ctx, name, *args) if ctx.server.search.find(name) else OK
+
+
+def _drop_option(ctx: Context, args: Sequence[bytes], known: bytes) -> bytes:
+    """Returns the option, or b"". Older versions of redis-py send an empty argument for none."""
+    if len(args) > 1:
+        raise CommandError(b"ERR wrong number of arguments for '%b' command" % ctx.argv[0].lower())
+    option = args[0].upper() if args else b""
+    if option not in (b"", known, b"_FORCEKEEPDOCS"):
+        raise CommandError("Unknown argument")
+    return option
+
+
+def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
+    index, keys = find_index(ctx, name, b"Unknown Index name"), []
+    before_change(ctx, index.schema, drops=True, deletes=deletes)
+    if deletes:
+        if ctx.db.index:
+            raise CommandError("Cannot delete the documents of an index on db != 0")
+        snapshot = index.snapshot()
+        keys = [snapshot.keys[id_] for id_ in snapshot.live]
+    ctx.server.search.drop(index)
+    commands = [[b"FT._DROPINDEXIFX", index.schema.name, b"_FORCEKEEPDOCS"]]
+    for key in keys:
+        ctx.db.discard(key)
+        ctx.changed(key, b"del")
+        commands.append([b"DEL", key])
+        handle_signals()
+    return _changed(ctx, *commands)
+
+
+def _target(ctx: Context, name: bytes) -> Index:
+    index = _to_change(ctx, name, _NO_TARGET)
+    if index.schema.name != name:
+        raise CommandError(_NO_TARGET)
+    return index
+
+
+@_adding("FT.ALIASADD", "alias index")
+def add_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
+    """Gives an index another name."""
+    index = _target(ctx, name)
+    if alias in ctx.server.search.aliases:
+        raise CommandError("Alias already exists")
+    _check_name(ctx, alias)
+    ctx.server.search.aliases[alias] = index
+    return _changed(ctx, [b"FT._ALIASADDIFNX", alias, name])
+
+
+@_adding("FT._ALIASADDIFNX", "alias index")
+def add_alias_if_new(ctx: Context, alias: bytes, name: bytes) -> Reply:
+    """An internal command that gives an index an alias unless it has it."""
+    return OK if ctx.server.search.aliases.get(alias) is _target(ctx, name) else add_alias(ctx, alias, name)
+
+
+@_adding("FT.ALIASUPDATE", "alias index")
+def update_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
+    """Adds an alias, or moves it to another index."""
+    index, aliases = _target(ctx, name), ctx.server.search.aliases
+    _check_name(ctx, alias)
+    aliases[alias] = index
+    return _changed(ctx, [b"FT.ALIASUPDATE", alias, name])
+
+
+@_removing("FT.ALIASDEL", "alias")
+def delete_alias(ctx: Context, alias: bytes) -> Reply:
+    """Deletes an alias."""
+    aliases = ctx.server.search.aliases
+    if alias not in aliases:
+        find_index(ctx, alias, b"Alias does not exist")
+        raise CommandError("Alias does not belong to provided spec")
+    before_change(ctx, aliases[alias].schema)
+    del aliases[alias]
+    return _changed(ctx, [b"FT._ALIASDELIFX", alias])
+
+
+@_removing("FT._ALIASDELIFX", "alias")
+def delete_alias_if_exists(ctx: Context, alias: bytes) -> Reply:
+    """An internal command that deletes an alias if it exists."""
+    return delete_alias(ctx, alias) if alias in ctx.server.search.aliases else OK

@@ -1,0 +1,115 @@
+"""Runs a long read in time slices, so that only its own client waits for it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from starling.cluster.server.context import Context
+from starling.cluster.session.session import Kind
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.session.waits import WaitReason
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.data_state import DISCARDED
+from starling.protocol.resp.types import LATER, ErrorReply, Reply
+
+if TYPE_CHECKING:
+    from starling.cluster.search.steps import Steps
+
+DEFAULT_TIMEOUT_MS: Final = 30_000
+"""Half of the time for which a busy node answers pings, so that a query in MULTI causes no failover."""
+FIRST_SLICE_NS: Final = 2_000_000
+
+TIMED_OUT: Final = ErrorReply(b"Timeout limit was reached")
+INTERRUPTED: Final = ErrorReply(b"TRYAGAIN The node changed its role or reloaded its data during the query")
+
+
+def run_steps(
+    ctx: Context,
+    steps: Steps[Reply],
+    timeout_ms: int | None = None,
+    before_pause: Callable[[], None] = lambda: None,
+) -> Reply:
+    """Returns the result of `steps`, or LATER if they go on between other requests. They must not write.
+
+    A timeout of 0 means none. `before_pause` is called whenever other clients may run before the next step.
+    This module stays uncompiled, so that the node answers pings between the steps of a transaction too.
+    """
+    stopwatch_ns = ctx.clock.stopwatch_ns
+    began_ns = stopwatch_ns()
+    limit_ms = DEFAULT_TIMEOUT_MS if timeout_ms is None else timeout_ms
+    deadline_ns = began_ns + limit_ms * 1_000_000 if limit_ms else float("inf")
+    try:
+        while True:
+            next(steps)
+            now_ns = stopwatch_ns()
+            if now_ns > deadline_ns:
+                steps.close()
+                return TIMED_OUT
+            if now_ns - began_ns > FIRST_SLICE_NS and _can_wait(ctx):
+                before_pause()
+                _LongRead(ctx, steps, deadline_ns, before_pause).schedule()
+                return LATER
+    except StopIteration as end:
+        reply: Reply = end.value
+        return reply
+
+
+def _can_wait(ctx: Context) -> bool:
+    return ctx.session.kind is not Kind.PRIMARY and not ctx.server.runner.is_nested()
+
+
+class _LongRead:
+    """Blocks a client until its steps have ended. Its reply then waits for write acks, like any other."""
+
+    def __init__(
+        self, ctx: Context, steps: Steps[Reply], deadline_ns: float, before_pause: Callable[[], None]
+    ) -> None:
+        self._server = server = ctx.server
+        self._steps, self._deadline_ns, self._before_pause = steps, deadline_ns, before_pause
+        self._primary = server.replication.primary
+        self._waiter = Waiter(ctx.session, ctx.db.index, (), lambda: TIMED_OUT, reason=WaitReason.QUERY)
+        server.waiters.add(self._waiter)
+
+    def schedule(self) -> None:
+        self._server.host.in_foreground(self._run())
+
+    def _run(self) -> Iterator[None]:
+        server, waiter = self._server, self._waiter
+        while waiter.session.waiting is waiter:
+            if server.scripting.is_suspended:  # The data has half of that script's writes.
+                server.runner.when_idle(self.schedule)
+                return
+            began_ns = server.clock.stopwatch_ns()
+            reply = TIMED_OUT if began_ns > self._deadline_ns else self._step()
+            waiter.spent_ns += server.clock.stopwatch_ns() - began_ns
+            if reply is LATER:
+                yield
+            else:
+                self._finish(reply)
+        self._steps.close()
+
+    def _step(self) -> Reply:
+        server = self._server
+        has_no_data = (
+            server.loading and not server.async_loading
+        ) or server.replication.data.state in DISCARDED
+        if has_no_data or server.replication.primary != self._primary:
+            return INTERRUPTED
+        reply: Reply = LATER
+        try:
+            next(self._steps)
+            self._before_pause()
+        except StopIteration as end:
+            reply = end.value
+        except CommandError as error:
+            reply = error.reply
+        except Exception:
+            reply = server.internal_error(self._waiter.argv[0])
+        return reply
+
+    def _finish(self, reply: Reply) -> None:
+        if type(reply) is ErrorReply:
+            self._server.statistics.of(self._waiter.session.last_command).failed_calls += 1
+        self._waiter.timeout_reply = lambda: reply
+        self._server.runner.end_wait(self._waiter)

@@ -1,0 +1,89 @@
+"""The open cursors of a node.
+
+A cursor has its whole result from the start. So it holds no snapshot, and no write can make it skip or repeat
+a row, not even if the client deletes each batch of keys that it reads.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING
+
+from starling.cluster.spec.errors import CommandError
+
+if TYPE_CHECKING:
+    from starling.cluster.search.index import Index
+
+MAX_CURSORS_PER_INDEX = 128
+MAX_IDLE_MS = 300_000
+
+
+@dataclass(slots=True, eq=False)
+class Result:
+    """`rows` has the packed rows that are still to be sent, which take `size_bytes`."""
+
+    total: int
+    rows: deque[bytes]
+    size_bytes: int
+
+
+@dataclass(slots=True, eq=False)
+class Cursor:
+    index: Index
+    result: Result
+    count: int
+    max_idle_ms: int
+    used_ms: int
+    is_busy: bool = False
+    """A read is in progress."""
+
+    def has_expired(self, now_ms: int) -> bool:
+        return self.index.is_dropped or now_ms - self.used_ms > self.max_idle_ms
+
+
+class Cursors:
+    def __init__(self) -> None:
+        self.open: dict[int, Cursor] = {}
+        self.memory_bytes = 0
+        """Includes the aggregations that are still running."""
+
+    def add(self, cursor: Cursor, rng: Random) -> int:
+        """Returns a random id, so that one from another node or from before a restart finds no cursor. It
+        fits the numbers of JavaScript, and Lua prints it without an exponent.
+        """
+        self.expire(cursor.used_ms)
+        if self.count(cursor.index) >= MAX_CURSORS_PER_INDEX:
+            raise CommandError("Too many cursors allocated for index")
+        while (id_ := rng.randrange(1, 1 << 46)) in self.open:
+            pass
+        self.open[id_] = cursor
+        self.memory_bytes += cursor.result.size_bytes
+        return id_
+
+    def count(self, index: Index) -> int:
+        return sum(cursor.index is index for cursor in self.open.values())
+
+    def remove(self, id_: int) -> None:
+        self.memory_bytes -= self.open.pop(id_).result.size_bytes
+
+    @contextmanager
+    def reading(self, id_: int) -> Iterator[None]:
+        """An interrupted read deletes the cursor, because the next one would skip the rows that it took."""
+        cursor = self.open[id_]
+        before_bytes, cursor.is_busy = cursor.result.size_bytes, True
+        try:
+            yield
+            cursor.is_busy = False
+        finally:
+            self.memory_bytes -= before_bytes - cursor.result.size_bytes
+            if cursor.is_busy or cursor.index.is_dropped or not cursor.result.rows:
+                self.remove(id_)
+
+    def expire(self, now_ms: int) -> None:
+        for id_, cursor in list(self.open.items()):
+            if cursor.has_expired(now_ms) and not cursor.is_busy:
+                self.remove(id_)

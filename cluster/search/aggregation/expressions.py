@@ -1,0 +1,222 @@
+"""Compiles an expression of APPLY or FILTER to a function of a row.
+
+The precedence is that of RediSearch 2.10, where `&&` binds like `||`, and `^` like `*`. A chain of operators
+is evaluated in a loop, so only parentheses, calls and prefixes count as nesting.
+"""
+
+from __future__ import annotations
+
+import math
+import operator
+import re
+from collections.abc import Callable
+from functools import partial
+from typing import Any, TypeAlias
+
+from starling.cluster.search.aggregation.budget import Budget
+from starling.cluster.search.aggregation.functions import FUNCTIONS
+from starling.cluster.search.aggregation.values import Row, Value, comparable, printable, size_of, to_number
+from starling.cluster.search.steps import Steps
+from starling.cluster.spec.errors import CommandError
+
+MAX_NESTING = 32
+
+Expression: TypeAlias = Callable[[Row], Value]
+_Operator: TypeAlias = Callable[[Value, Value], float]
+
+_TOKEN = re.compile(
+    rb"""\s*+(?: (?P<number> (?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)? | inf\b )
+    | (?P<property> @(?:[\w\x80-\xff]|\\.)++ ) | (?P<symbol> [A-Za-z_]\w* )
+    | (?P<string> "(?:[^"\\]|\\.)*+" | '(?:[^'\\]|\\.)*+' ) | (?P<other> [<>=!]= | && | \|\| | . | \Z ) )""",
+    re.VERBOSE | re.DOTALL,
+)
+_ESCAPE = re.compile(rb"\\([\s!-/:-@\[-`{-~])")
+
+
+class _NoValue(CommandError):
+    """The row lacks a property, which only exists() tolerates."""
+
+
+def _arithmetic(function: Callable[[float, float], float], left: Value, right: Value) -> float:
+    first, second = to_number(left), to_number(right)
+    if first is None or second is None:
+        raise CommandError("Could not convert value to a number")
+    try:
+        return function(first, second)
+    except (ArithmeticError, ValueError):
+        return math.nan
+
+
+def _power(base: float, exponent: float) -> float:
+    try:
+        return math.pow(base, exponent)
+    except (OverflowError, ValueError):
+        if base < 0 and not exponent.is_integer():
+            return math.nan
+        return math.copysign(math.inf, base if exponent % 2 == 1 else 1)
+
+
+def _comparison(test: Callable[[Any, Any], bool], left: Value, right: Value) -> float:
+    if type(left) is not type(right) or type(left) not in (float, bytes):
+        left, right = comparable(left, right, is_strict=test not in (operator.eq, operator.ne))
+    return 1.0 if test(left, right) else 0.0
+
+
+_COMPARISON, _SUM, _PRODUCT = range(3)
+_OPERATORS: dict[bytes, tuple[int, _Operator]] = {
+    b"==": (_COMPARISON, partial(_comparison, operator.eq)),
+    b"!=": (_COMPARISON, partial(_comparison, operator.ne)),
+    b"<": (_COMPARISON, partial(_comparison, operator.lt)),
+    b"<=": (_COMPARISON, partial(_comparison, operator.le)),
+    b">": (_COMPARISON, partial(_comparison, operator.gt)),
+    b">=": (_COMPARISON, partial(_comparison, operator.ge)),
+    b"+": (_SUM, partial(_arithmetic, operator.add)),
+    b"-": (_SUM, partial(_arithmetic, operator.sub)),
+    b"*": (_PRODUCT, partial(_arithmetic, operator.mul)),
+    b"/": (_PRODUCT, partial(_arithmetic, operator.truediv)),
+    b"%": (_PRODUCT, partial(_arithmetic, lambda left, right: math.fmod(int(left), int(right)) + 0.0)),
+    b"^": (_PRODUCT, partial(_arithmetic, _power)),
+}
+
+
+def _chain(first: Expression, rest: list[tuple[_Operator, Expression]], row: Row) -> Value:
+    value = first(row)
+    for combine, operand in rest:
+        value = combine(value, operand(row))
+    return value
+
+
+def _logical_chain(first: Expression, rest: list[tuple[bool, Expression]], row: Row) -> Value:
+    truth = bool(first(row))
+    for is_and, operand in rest:
+        if truth is is_and:
+            truth = bool(operand(row))
+    return float(truth)
+
+
+def _property(budget: Budget, name: bytes, row: Row) -> Value:
+    if name not in row:
+        raise _NoValue(f"{printable(name)}: has no value, consider using EXISTS if applicable")
+    value = row[name]
+    if type(value) is not float:
+        budget.evaluate(size_of(value))
+    return value
+
+
+def _exists(operand: Expression, row: Row) -> Value:
+    try:
+        operand(row)
+    except _NoValue:
+        return 0.0
+    return 1.0
+
+
+def _call(budget: Budget, name: bytes, operands: list[Expression], row: Row) -> Value:
+    function, values = FUNCTIONS[name], [operand(row) for operand in operands]
+    for at, (kind, value) in enumerate(zip(function.kinds, values, strict=False)):
+        if kind != "." and not isinstance(value, bytes if kind == "s" else float):
+            wanted = "string" if kind == "s" else "number"
+            raise CommandError(
+                f"Invalid type for argument {at} in function '{name.decode()}'. Expected {wanted}"
+            )
+    result = function.call(budget, *values) if function.takes_budget else function.call(*values)
+    budget.evaluate(size_of(result))
+    return result
+
+
+class Parser:
+    """After parse(), `names` has the properties that it reads, and `tokens` estimates its work."""
+
+    def __init__(self, text: bytes, budget: Budget) -> None:
+        self.names: dict[bytes, None] = {}
+        self.tokens = 0
+        self._budget = budget
+        self._matches = _TOKEN.finditer(text)
+        self._advance()
+
+    def parse(self) -> Steps[Expression]:
+        expression = yield from self._logical(0)
+        if self._token:
+            raise self._syntax_error()
+        return expression
+
+    def _advance(self) -> None:
+        match = next(self._matches)
+        self._kind = match.lastgroup or ""
+        self._token: bytes = match[self._kind]
+        self._offset = match.start(self._kind)
+        self.tokens += 1
+
+    def _syntax_error(self) -> CommandError:
+        return CommandError(f"Syntax error at offset {self._offset} near '{printable(self._token)}'")
+
+    def _expect(self, token: bytes) -> None:
+        if self._token != token:
+            raise self._syntax_error()
+        self._advance()
+
+    def _logical(self, depth: int) -> Steps[Expression]:
+        first, rest = (yield from self._binary(_COMPARISON, depth)), []
+        while (token := self._token) in (b"&&", b"||"):
+            self._advance()
+            rest.append((token == b"&&", (yield from self._binary(_COMPARISON, depth))))
+        return partial(_logical_chain, first, rest) if rest else first
+
+    def _binary(self, lowest: int, depth: int) -> Steps[Expression]:
+        first, rest = (yield from self._operand(depth)), []
+        while (found := _OPERATORS.get(self._token)) and found[0] >= lowest:
+            self._advance()
+            rest.append((found[1], (yield from self._binary(found[0] + 1, depth))))
+        return partial(_chain, first, rest) if rest else first
+
+    def _operand(self, depth: int) -> Steps[Expression]:
+        if depth > MAX_NESTING:
+            raise CommandError(f"An expression may be nested at most {MAX_NESTING} levels deep")
+        if self._budget.should_yield(5):
+            yield
+        kind, token = self._kind, self._token
+        if kind == "other" and token not in (b"(", b"!", b"-", b"+"):
+            raise self._syntax_error()
+        self._advance()
+        if kind in ("number", "string"):
+            constant = float(token) if kind == "number" else _ESCAPE.sub(rb"\1", token[1:-1])
+            return lambda _: constant
+        if kind == "property":
+            name = _ESCAPE.sub(rb"\1", token[1:])
+            self.names[name] = None
+            return partial(_property, self._budget, name)
+        if kind == "symbol":
+            return (yield from self._symbol(token, depth + 1))
+        if token == b"(":
+            inner = yield from self._logical(depth + 1)
+            self._expect(b")")
+            return inner
+        if token == b"!":
+            inner = yield from self._binary(_COMPARISON, depth + 1)
+            return lambda row: float(not inner(row))
+        inner, sign = (yield from self._operand(depth + 1)), float(token + b"1")
+        return lambda row: _arithmetic(operator.mul, sign, inner(row))
+
+    def _symbol(self, symbol: bytes, depth: int) -> Steps[Expression]:
+        if self._token != b"(":
+            if symbol != b"NULL":
+                raise CommandError(f"Unknown symbol '{printable(symbol)}'")
+            return lambda _: None
+        name = symbol.lower()
+        if name not in FUNCTIONS and name not in (b"exists", b"case"):
+            raise CommandError(f"Unknown function name '{printable(symbol)}'")
+        self._advance()
+        operands: list[Expression] = []
+        while self._token != b")":
+            if operands:
+                self._expect(b",")
+            operands.append((yield from self._logical(depth)))
+        self._advance()
+        if name == b"exists" and len(operands) == 1:
+            return partial(_exists, operands[0])
+        if name == b"case" and len(operands) == 3:
+            return lambda row: operands[1 if operands[0](row) else 2](row)
+        function = FUNCTIONS.get(name)
+        if function is None or not function.required <= len(operands) <= len(function.kinds):
+            raise CommandError(f"Invalid arguments for function '{name.decode()}'")
+        return partial(_call, self._budget, name, operands)

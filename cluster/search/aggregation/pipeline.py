@@ -1,0 +1,268 @@
+"""Checks the stages of a request, and runs them as a chain of generators.
+
+Rows pass through one at a time, so only GROUPBY, SORTBY and the result hold memory.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from itertools import product
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
+from starling.cluster.search.aggregation.cursors import Result
+from starling.cluster.search.aggregation.expressions import Expression, Parser
+from starling.cluster.search.aggregation.ordering import limit, sort
+from starling.cluster.search.aggregation.reading import ABSENT, Reader, reader
+from starling.cluster.search.aggregation.reducers import Reducer, make_reducer
+from starling.cluster.search.aggregation.replies import MAX_ROWS, pack
+from starling.cluster.search.aggregation.request import Apply, Arrange, Group, Load, Request
+from starling.cluster.search.aggregation.values import (
+    ID,
+    Items,
+    Row,
+    Rows,
+    identity,
+    printable,
+    shown_as,
+    size_of,
+)
+from starling.cluster.search.loading import load_all
+from starling.cluster.search.planner import Found, find
+from starling.cluster.search.query.parser import parse_query
+from starling.cluster.search.query.tree import Nearest, Node
+from starling.cluster.search.scoring import scores
+from starling.cluster.search.sorting import Order, first_ids
+from starling.cluster.search.steps import Steps
+from starling.cluster.spec.errors import CommandError
+
+if TYPE_CHECKING:
+    from starling.cluster.search.snapshot import Snapshot
+
+_DEFAULT_SORTED_ROWS = 10
+_GROUP_BYTES = 200
+"""For a group, and again for the state of each of its reducers."""
+_MATCH_BYTES = 40
+
+
+class Pipeline:
+    def __init__(self, snapshot: Snapshot, request: Request, budget: Budget, rng: Random) -> None:
+        self._snapshot = snapshot
+        self._request = request
+        self._budget = budget
+        self._rng = rng
+        self._total = 0
+        # These describe the end of the chain while it is built.
+        self._rows: Rows = iter(())
+        self._names: set[bytes] = set()
+        self._implicit: set[bytes] = set()
+        """The names that were read without a LOAD, and that a later LOAD reads again."""
+        self._has_documents = True
+        self._has_loaded_all = False
+
+    def run(self, query: bytes) -> Steps[Result]:
+        """The result's total counts the matches, or the groups of the last GROUPBY."""
+        snapshot, request = self._snapshot, self._request
+        tree = parse_query(query, snapshot.schema, request.options)
+        found = yield from find(snapshot, tree, request.options)
+        self._total = len(found.ids)
+        self._names = {*found.distances, *([b"__score"] if request.adds_scores else [])}
+        self._rows = self._matches(tree, found)
+        try:
+            for stage in request.stages:
+                if isinstance(stage, Load):
+                    self._add_load(stage)
+                elif isinstance(stage, Apply):
+                    yield from self._add_apply(stage)
+                elif isinstance(stage, Group):
+                    self._add_group(stage)
+                else:
+                    self._add_arrange(stage)
+            if request.only_counts:  # The groups are counted before the first row comes out.
+                self._rows = iter(()) if self._has_documents else limit(self._rows, 1, 0)
+            result = yield from pack(self._rows, self._budget)
+        finally:
+            self._rows = iter(())  # The generators refer to this object, and the cycle would keep their rows.
+        result.total = self._total
+        return result
+
+    def _add_load(self, stage: Load) -> None:
+        if not self._has_documents:
+            raise CommandError("LOAD cannot be applied after projectors or reducers")
+        if stage.paths is None:
+            self._has_loaded_all = True
+            self._rows = self._load_all(self._rows, self._names - self._implicit)
+        else:
+            kept = self._names - self._implicit
+            self._read(
+                {name: path for name, path in stage.paths.items() if name not in kept}, is_implicit=False
+            )
+            self._implicit -= stage.paths.keys()
+
+    def _read(self, paths: dict[bytes, bytes], *, is_implicit: bool) -> None:
+        dialect, keeps_text = self._request.options.dialect, self._has_loaded_all
+        readers = [
+            (name, reader(self._snapshot, path, dialect, is_implicit=is_implicit, keeps_text=keeps_text))
+            for name, path in paths.items()
+        ]
+        if readers:
+            self._names.update(paths)
+            self._rows = self._load(self._rows, readers)
+
+    def _require(self, names: Iterable[bytes], error: str) -> None:
+        """Loads the schema's fields on first use. After `LOAD *`, any field of a hash may exist."""
+        missing = {name: name for name in names if name not in self._names}
+        takes_any = self._has_loaded_all and not self._snapshot.schema.is_json
+        for name in missing:
+            if not self._has_documents or not (takes_any or self._snapshot.field(name)):
+                raise CommandError(error.format(printable(name)))
+        self._read(missing, is_implicit=True)
+        self._implicit.update(missing)
+
+    def _add_apply(self, stage: Apply) -> Steps[None]:
+        parser = Parser(stage.text, self._budget)
+        expression = yield from parser.parse()
+        self._require(parser.names, "Property `{}` not loaded nor in pipeline")
+        self._rows = self._apply(self._rows, expression, stage.name, parser.tokens)
+        if stage.name is not None:
+            self._names.add(stage.name)
+            self._implicit.discard(stage.name)
+
+    def _add_group(self, stage: Group) -> None:
+        self._require(stage.names, "No such property `{}`")
+        reducers = [make_reducer(each, self._budget, self._rng) for each in stage.reducers]
+        needed = (name for each in reducers for name in each.names)
+        self._require(needed, "Property `{}` not present in document or pipeline")
+        self._names, self._has_documents = set(), False
+        for name in stage.names + [each.name for each in stage.reducers]:
+            if name in self._names:
+                raise CommandError(f"Property `{printable(name)}` specified more than once")
+            self._names.add(name)
+        self._rows = self._group(self._rows, stage, reducers)
+
+    def _add_arrange(self, stage: Arrange) -> None:
+        count = stage.count or _DEFAULT_SORTED_ROWS
+        if stage.keys is not None:
+            self._require((name for name, _ in stage.keys), "Property `{}` not loaded nor in schema")
+            self._rows = sort(self._rows, stage.keys, stage.offset + count, self._budget)
+        self._rows = limit(self._rows, stage.offset, count)
+
+    def _matches(self, tree: Node, found: Found) -> Rows:
+        """Ids differ between nodes, so the rows start in the order of their keys, or of a KNN's distances."""
+        snapshot, request = self._snapshot, self._request
+        distances = found.distances.items()
+        score_of: dict[int, float] | float | None = None
+        if request.adds_scores:
+            score_of = yield from scores(snapshot, tree, found, found.ids, request.options.scorer)
+        ids: Iterable[int] = ()
+        if isinstance(tree, Nearest) and tree.distance_name:
+            ids = found.distances[tree.distance_name]
+        elif count := self._needed_matches(len(found.ids)):
+            self._budget.hold(_MATCH_BYTES * count)
+            ids = yield from first_ids(snapshot.keys, found.ids, count, Order(snapshot.keys.__getitem__))
+        for id_ in ids:
+            row: Row = {ID: float(id_)}
+            for name, by_id in distances:
+                if id_ in by_id:
+                    row[name] = float(by_id[id_])
+            if score_of is not None:
+                row[b"__score"] = float(score_of[id_] if isinstance(score_of, dict) else score_of)
+            yield row
+            if self._budget.should_yield(1 + len(distances)):
+                yield None
+
+    def _needed_matches(self, count: int) -> int:
+        """Returns fewer if a LIMIT comes before every stage that drops or reorders rows."""
+        for stage in self._request.stages:
+            if isinstance(stage, Arrange) and stage.keys is None:
+                return min(count, stage.offset + (stage.count or _DEFAULT_SORTED_ROWS))
+            if not isinstance(stage, Load) and not (isinstance(stage, Apply) and stage.name is not None):
+                break
+        return count
+
+    def _load(self, rows: Rows, readers: list[tuple[bytes, Reader]]) -> Rows:
+        budget, work = self._budget, 5 if self._snapshot.schema.is_json else 1
+        for row in rows:
+            row_bytes = 0
+            if row is not None:
+                id_ = _id_of(row)
+                for name, read in readers:
+                    size_bytes = 0
+                    if (value := read(id_)) is not ABSENT:
+                        row[name] = value
+                        budget.hold(size_bytes := size_of(value))
+                        row_bytes += size_bytes
+                    if budget.should_yield(work + size_bytes // BYTES_PER_WORK):
+                        yield None
+            yield row
+            budget.free(row_bytes)
+
+    def _load_all(self, rows: Rows, kept: set[bytes]) -> Rows:
+        for row in rows:
+            if row is not None:
+                flat = load_all(self._snapshot, _id_of(row), self._request.options.dialect)
+                for name, text in zip(flat[::2], flat[1::2], strict=True):
+                    if name not in kept:
+                        row[name] = shown_as(old, text) if isinstance(old := row.get(name), float) else text
+                    if self._budget.should_yield(1 + len(text) // BYTES_PER_WORK):
+                        yield None
+            yield row
+
+    def _apply(self, rows: Rows, expression: Expression, name: bytes | None, work: int) -> Rows:
+        budget = self._budget
+        for row in rows:
+            if row is None or budget.should_yield(work):
+                yield None
+            if row is None:
+                continue
+            value = expression(row)
+            if name is not None:
+                row[name] = value
+                budget.hold(size_bytes := size_of(value))
+                yield row
+                budget.free(size_bytes)
+            elif value:
+                yield row
+
+    def _group(self, rows: Rows, stage: Group, reducers: list[Reducer]) -> Rows:
+        budget, work = self._budget, 1 + len(stage.names) + len(reducers)
+        groups: dict[tuple[Any, ...], list[Any]] = {}
+        for row in rows:
+            if row is None:
+                yield None
+                continue
+            values = tuple(map(identity, map(row.get, stage.names)))
+            for key in _combinations(values) if Items in map(type, values) else (values,):
+                states = groups.get(key)
+                if states is None:
+                    budget.hold(_GROUP_BYTES * (1 + len(reducers)) + sum(map(size_of, key)))
+                    states = groups[key] = [None] * len(reducers)
+                for at, reducer in enumerate(reducers):
+                    states[at] = reducer.add(states[at], row)
+                if budget.should_yield(work):
+                    yield None
+        self._total = len(groups)
+        for key, states in groups.items():
+            row = dict(zip(stage.names, key, strict=True))
+            for each, reducer, state in zip(stage.reducers, reducers, states, strict=True):
+                row[each.name] = reducer.empty if state is None else (yield from reducer.finish(state))
+                if budget.should_yield(1):
+                    yield None
+            states.clear()
+            yield row
+            if budget.should_yield(work):
+                yield None
+
+
+def _id_of(row: dict[bytes, Any]) -> int:
+    return int(row[ID])
+
+
+def _combinations(values: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:
+    """A row with lists belongs to a group for each combination of their elements."""
+    choices = [(value or (None,)) if isinstance(value, Items) else (value,) for value in values]
+    if math.prod(map(len, choices)) > MAX_ROWS:
+        raise CommandError(f"A row may belong to at most {MAX_ROWS} groups")
+    return product(*choices)

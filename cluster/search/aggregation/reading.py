@@ -1,0 +1,68 @@
+"""Reads properties from documents, with their types."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from starling.cluster.search.aggregation.values import Value, shown_as, to_number
+from starling.cluster.search.loading import path_reader
+from starling.cluster.search.words import folded
+from starling.cluster.store.json.nodes import kind_of
+from starling.cluster.store.json.scalars import unquoted
+
+if TYPE_CHECKING:
+    from starling.cluster.search.snapshot import Snapshot
+
+ABSENT = object()
+Reader: TypeAlias = Callable[[int], Any]
+"""Returns the Value for a document's id, or ABSENT."""
+
+_LITERALS: dict[bytes, Value] = {b"true": 1.0, b"false": 0.0, b"null": None}
+
+
+def reader(snapshot: Snapshot, path: bytes, dialect: int, *, is_implicit: bool, keeps_text: bool) -> Reader:
+    """Without a LOAD, a SORTABLE field has the value that it sorts by, as in Redis. With `keeps_text`, the
+    reply shows a hash's number as it is stored.
+    """
+    field = snapshot.field(path)
+    if field is None and path == b"__key":
+        return lambda id_: snapshot.keys[id_]
+    identifier, kind, flags = (
+        (field.identifier, field.kind, field.flags) if field else (path, "", frozenset())
+    )
+    is_sort_value = is_implicit and "SORTABLE" in flags
+    if snapshot.schema.is_json:
+        if field is None and not path.startswith(b"$"):
+            return lambda _: ABSENT
+        return _json_reader(path_reader(snapshot, identifier), shows_all=dialect >= 3 and not is_sort_value)
+    folds = is_sort_value and kind in ("TAG", "TEXT") and not (keeps_text or flags & {"UNF", "CASESENSITIVE"})
+    hash_of: Callable[[int], Any] = snapshot.value
+
+    def read(id_: int) -> Any:
+        text = hash_of(id_).get(identifier)
+        if text is None:
+            return ABSENT
+        if kind == "NUMERIC" and (number := to_number(text)) is not None:
+            return shown_as(number, text) if keeps_text else number
+        return folded(text) if folds else text
+
+    return read
+
+
+def _json_reader(texts_of: Callable[[int], list[bytes] | None], *, shows_all: bool) -> Reader:
+    def read(id_: int) -> Any:
+        texts = texts_of(id_)
+        if not texts:
+            return ABSENT
+        value = _json_value(texts[0])
+        return shown_as(value, b"[%b]" % b",".join(texts)) if shows_all else value
+
+    return read
+
+
+def _json_value(text: bytes) -> Value:
+    kind = kind_of(text)
+    if kind == "string":
+        return unquoted(text)
+    return float(text) if kind == "number" else _LITERALS.get(text, text)

@@ -1,0 +1,236 @@
+"""The functions of REDUCE. One object serves all groups, and each group has only a small state for it."""
+
+from __future__ import annotations
+
+import math
+from random import Random
+from typing import Any
+
+from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
+from starling.cluster.search.aggregation.ordering import sort_key, sorted_in_steps
+from starling.cluster.search.aggregation.request import Reduce, unsigned
+from starling.cluster.search.aggregation.values import (
+    Row,
+    Value,
+    identity,
+    items_of,
+    printable,
+    size_of,
+    to_number,
+)
+from starling.cluster.search.steps import Steps
+from starling.cluster.spec.errors import CommandError
+
+MAX_SAMPLE = 1000
+
+
+class Reducer:
+    """A group's state is None at first. `names` has the properties that add() reads."""
+
+    arguments = range(1, 2)
+    empty: Value = 0.0
+    """The result for a state that is still None."""
+
+    def __init__(self, args: list[bytes], budget: Budget, rng: Random) -> None:
+        self.names = args[:1]
+        self._budget = budget
+        self._rng = rng
+        self._configure(args[1:])
+
+    def _configure(self, args: list[bytes]) -> None:
+        """Takes the arguments after the property."""
+
+    def add(self, state: Any, row: Row, /) -> Any:
+        """Returns the next state. Most reducers skip whatever is not a number."""
+        number = to_number(row.get(self.names[0]))
+        return state if number is None else self._add_number(state, float(number))
+
+    def _add_number(self, state: Any, number: float) -> Any:
+        raise NotImplementedError
+
+    def finish(self, state: Any) -> Steps[Value]:
+        yield from ()
+        result: Value = self._result(state)
+        return result
+
+    def _result(self, state: Any) -> Any:
+        return state
+
+
+class _Count(Reducer):
+    arguments = range(1)
+
+    def add(self, state: Any, _row: Row) -> Any:
+        return (state or 0.0) + 1
+
+
+class _Sum(Reducer):
+    def _add_number(self, state: Any, number: float) -> Any:
+        return (state or 0.0) + number
+
+
+class _Min(Reducer):
+    def _add_number(self, state: Any, number: float) -> Any:
+        return state if state is not None and state < number else number
+
+
+class _Max(Reducer):
+    def _add_number(self, state: Any, number: float) -> Any:
+        return state if state is not None and state > number else number
+
+
+class _Average(Reducer):
+    """Redis defines it as SUM divided by COUNT, so a row without a number counts as 0."""
+
+    def add(self, state: Any, row: Row) -> Any:
+        number = to_number(row.get(self.names[0])) or 0.0
+        return (state[0] + number, state[1] + 1) if state else (number, 1)
+
+    def _result(self, state: Any) -> Any:
+        return state[0] / state[1]
+
+
+class _Deviation(Reducer):
+    """The sample standard deviation, by Welford's method."""
+
+    def _add_number(self, state: Any, number: float) -> Any:
+        count, mean, squares = state or (0, 0.0, 0.0)
+        new_mean = mean + (number - mean) / (count + 1)
+        return count + 1, new_mean, squares + (number - mean) * (number - new_mean)
+
+    def _result(self, state: Any) -> Any:
+        return math.sqrt(abs(state[2]) / (state[0] - 1)) if state[0] > 1 else 0.0
+
+
+class _Quantile(Reducer):
+    """It is exact, so it has no use for the third argument, a resolution."""
+
+    arguments = range(2, 4)
+
+    def _configure(self, args: list[bytes]) -> None:
+        fraction = to_number(args[0])
+        if fraction is None or not 0 <= fraction <= 1:
+            raise CommandError("Percentage must be between 0.0 and 1.0")
+        self._fraction = fraction
+
+    def _add_number(self, state: Any, number: float) -> Any:
+        self._budget.hold(size_of(number))
+        state = state or []
+        state.append(number)
+        return state
+
+    def finish(self, state: Any) -> Steps[Value]:
+        self._budget.work += len(state)
+        numbers = yield from sorted_in_steps(state)
+        return float(numbers[max(0, math.ceil(self._fraction * len(numbers)) - 1)])
+
+
+class _Distinct(Reducer):
+    """The state has the size of each value."""
+
+    def add(self, state: Any, row: Row) -> Any:
+        state, value = state or {}, identity(row.get(self.names[0]))
+        size_bytes = size_of(value)
+        self._budget.work += size_bytes // BYTES_PER_WORK
+        if value is not None and value not in state:
+            self._budget.hold(size_bytes)
+            state[value] = size_bytes
+        return state
+
+    def _result(self, state: Any) -> Any:
+        return float(len(state))
+
+
+class _List(_Distinct):
+    def _result(self, state: Any) -> Any:
+        return items_of(state, sum(state.values()))
+
+
+class _First(Reducer):
+    arguments = range(1, 5)
+    empty = None
+
+    def _configure(self, args: list[bytes]) -> None:
+        if args and (len(args) < 2 or args[0].upper() != b"BY"):
+            raise _unknown(args[0], 1, "FIRST_VALUE")
+        direction = args[2].upper() if args[2:] else b"ASC"
+        if direction not in (b"ASC", b"DESC"):
+            raise _unknown(args[2], 3, "FIRST_VALUE")
+        self.names += args[1:2]
+        self._is_descending = direction == b"DESC"
+
+    def add(self, state: Any, row: Row) -> Any:
+        if self.names[1:] and self.names[0] not in row:
+            return state
+        value, by = row.get(self.names[0]), row.get(self.names[1]) if self.names[1:] else None
+        key = sort_key(row, self.names[1], self._is_descending) if self.names[1:] else ()
+        if state and not key < state[1]:
+            return state
+        size_bytes = size_of(value) + size_of(by)
+        self._budget.hold(size_bytes - (state[2] if state else 0))
+        return value, key, size_bytes
+
+    def _result(self, state: Any) -> Any:
+        return state[0]
+
+
+class _Sample(Reducer):
+    """Reservoir sampling."""
+
+    arguments = range(2, 3)
+    empty = items_of(())
+
+    def _configure(self, args: list[bytes]) -> None:
+        size = unsigned(args[0])
+        if size is None:
+            raise CommandError("Bad arguments for <sample size>: Could not convert argument to expected type")
+        if size > MAX_SAMPLE:
+            raise CommandError("Sample size too large")
+        self._size = size
+
+    def add(self, state: Any, row: Row) -> Any:
+        value = row.get(self.names[0])
+        if value is None:
+            return state
+        sample: list[Value] = state[0] if state else []
+        seen = state[1] if state else 0
+        at = seen if seen < self._size else self._rng.randrange(seen + 1)
+        if at < self._size:
+            self._budget.hold(size_of(value) - sum(map(size_of, sample[at : at + 1])))
+            sample[at : at + 1] = [value]
+        return sample, seen + 1
+
+    def _result(self, state: Any) -> Any:
+        return items_of(state[0])
+
+
+_REDUCERS: dict[str, type[Reducer]] = {
+    "COUNT": _Count,
+    "COUNT_DISTINCT": _Distinct,
+    "COUNT_DISTINCTISH": _Distinct,
+    "SUM": _Sum,
+    "MIN": _Min,
+    "MAX": _Max,
+    "AVG": _Average,
+    "STDDEV": _Deviation,
+    "QUANTILE": _Quantile,
+    "TOLIST": _List,
+    "FIRST_VALUE": _First,
+    "RANDOM_SAMPLE": _Sample,
+}
+
+
+def _unknown(argument: bytes, position: int, function: str) -> CommandError:
+    return CommandError(f"Unknown argument `{printable(argument)}` at position {position} for {function}")
+
+
+def make_reducer(reduce: Reduce, budget: Budget, rng: Random) -> Reducer:
+    function, args = printable(reduce.function), reduce.args
+    kind = _REDUCERS.get(function.upper())
+    if kind is None:
+        raise CommandError(f"No such reducer: {function}")
+    if len(args) < kind.arguments[0]:
+        raise CommandError(f"Missing arguments for {function}")
+    if len(args) > (most := kind.arguments[-1]):
+        raise _unknown(args[most], most, function) if most else CommandError("Count accepts 0 values only")
+    return kind(args, budget, rng)

@@ -1,0 +1,116 @@
+"""The values in a row: numbers, strings, null and lists. A missing property is not in the row at all."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from math import nan
+from typing import Any, TypeAlias
+
+from starling.cluster.search.loading import number_text
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
+from starling.protocol.resp.types import Reply
+
+Value: TypeAlias = "float | bytes | Items | None"
+Row: TypeAlias = "dict[bytes, Value]"
+Rows: TypeAlias = "Iterator[Row | None]"
+"""The output of a stage. None ends a step, and the later stages pass it on."""
+
+ID: Any = object()
+"""Until GROUPBY, a row has the id of its document under this key, which no name can equal."""
+
+_MAX_NUMBER_BYTES = 400
+_VALUE_BYTES = 72
+"""An object's header, and its entry in a dict."""
+
+
+class Items(tuple[Value, ...]):
+    """A list, which knows its size so that counting a row's memory does not visit the elements."""
+
+    size_bytes: int
+
+
+class ShownNumber(float):
+    """A loaded number that the reply shows as it is stored."""
+
+    shown: bytes
+
+
+class ShownString(bytes):
+    """The first match of a JSON path in dialect 3, where the reply shows all matches."""
+
+    shown: bytes
+
+
+def shown_as(value: Value, shown: bytes) -> Value:
+    result = ShownNumber(value) if isinstance(value, float) else ShownString(to_string(value))
+    result.shown = shown
+    return result
+
+
+def items_of(values: Iterable[Value], size_bytes: int | None = None) -> Items:
+    items = Items(values)
+    items.size_bytes = 4 * _VALUE_BYTES + (sum(map(size_of, items)) if size_bytes is None else size_bytes)
+    return items
+
+
+def size_of(value: Any) -> int:
+    kind = type(value)
+    if kind is bytes:
+        return _VALUE_BYTES + len(value)
+    if kind is float or value is None:
+        return _VALUE_BYTES
+    return int(value.size_bytes) if kind is Items else 5 * _VALUE_BYTES + 2 * len(value.shown)
+
+
+def to_number(value: Value) -> float | None:
+    if isinstance(value, float):
+        return value
+    if not isinstance(value, bytes) or len(value) > _MAX_NUMBER_BYTES:
+        return None
+    try:
+        return None if b"_" in value or value[-1:].isspace() else float(value or b"0")
+    except ValueError:
+        return None
+
+
+def to_string(value: Value) -> bytes:
+    if isinstance(value, float):
+        return number_text(value)
+    return value if isinstance(value, bytes) else b""
+
+
+def to_reply(value: float | bytes | None) -> Reply:
+    if type(value) is bytes or value is None:
+        return value
+    return value.shown if isinstance(value, (ShownNumber, ShownString)) else to_string(value)
+
+
+def identity(value: Value) -> Value:
+    """Returns a dict key. NaN differs from itself, but a dict finds the same object."""
+    return nan if isinstance(value, float) and value != value else value
+
+
+def order_of(value: Value) -> tuple[int, Any]:
+    """Returns a key by which any two values compare. Lists compare by their first element, as in Redis."""
+    if isinstance(value, float):
+        return (2, value) if value == value else (1, 0)
+    if isinstance(value, bytes):
+        return 3, value
+    return (0, 0) if value is None else (4, order_of(value[0] if value else None))
+
+
+def comparable(left: Value, right: Value, *, is_strict: bool) -> tuple[Any, Any]:
+    """Converts the operands of a comparison. Beside a number, a string stands for a number."""
+    if left is None or right is None:
+        return left is not None, right is not None
+    if not isinstance(left, float) and not isinstance(right, float):
+        return order_of(left), order_of(right)
+    numbers = to_number(left), to_number(right)
+    if is_strict and None in numbers:
+        text = to_string(left if numbers[0] is None else right)
+        raise CommandError(f"Error converting string '{printable(text)}' to number")
+    return numbers
+
+
+def printable(text: bytes) -> str:
+    return text[:QUOTED_BYTES_MAX].decode(errors="replace")

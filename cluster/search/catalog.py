@@ -1,0 +1,170 @@
+"""A node's indexes and aliases. It imports the rest of the package only when an index is created."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from starling.cluster.search.aggregation.cursors import Cursors
+from starling.cluster.search.reply_memory import ReplyMemory
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.lazy_free import LazyFreeQueue
+from starling.cluster.store.observer import KeyObserver
+from starling.cluster.store.table import Slot
+
+if TYPE_CHECKING:
+    from starling.cluster.search.index import Index
+    from starling.cluster.search.schema import Schema
+
+
+@dataclass(frozen=True, slots=True)
+class Environment:
+    """What the indexes use of their node."""
+
+    database: Keyspace
+    lazy_free: LazyFreeQueue
+    in_background: Callable[[Iterator[object]], None]
+    near_limit_bytes: Callable[[], int]
+    """Returns `maxmemory` while memory use is close to it, and otherwise 0."""
+    internal_error: Callable[[bytes], object]
+    reply_limit_bytes: Callable[[], int]
+
+
+class Catalog(KeyObserver):
+    """It observes the database while it has an index."""
+
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+        self.indexes: dict[bytes, Index] = {}
+        self.aliases: dict[bytes, Index] = {}
+        self.cursors = Cursors()
+        self.replies = ReplyMemory(environment.reply_limit_bytes)
+        self._requests: dict[bytes, list[list[bytes]]] = {}
+        self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
+        """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
+        self._is_working = False
+
+    def __bool__(self) -> bool:
+        return bool(self.indexes)
+
+    def find(self, name: bytes) -> Index | None:
+        return self.indexes.get(name) or self.aliases.get(name)
+
+    def memory_bytes(self) -> int:
+        return self.cursors.memory_bytes + sum(index.memory_bytes() for index in self.indexes.values())
+
+    # Definitions
+
+    def create(self, schema: Schema, args: Sequence[bytes]) -> None:
+        """Adds an index with a new name. `args` are those that the schema was parsed from."""
+        from starling.cluster.search.index import Index
+
+        index = self.indexes[schema.name] = Index(schema, self._environment)
+        self._requests[schema.name] = [[b"FT.CREATE", schema.name, *args]]
+        for prefix in dict.fromkeys(schema.prefixes):
+            self._by_prefix.setdefault(len(prefix), {}).setdefault(prefix, []).append(index)
+        self._environment.database.observe(self)
+        self._resume()
+
+    def alter(self, schema: Schema, args: Sequence[bytes]) -> None:
+        self.indexes[schema.name].rebuild(schema)
+        # One FT.CREATE could not say the same: a field named "weight" would be an option of the one before.
+        self._requests[schema.name].append([b"FT.ALTER", schema.name, *args])
+        self._resume()
+
+    def drop(self, index: Index) -> None:
+        del self.indexes[index.schema.name], self._requests[index.schema.name]
+        self.aliases = {alias: each for alias, each in self.aliases.items() if each is not index}
+        for prefix in set(index.schema.prefixes):
+            table = self._by_prefix[len(prefix)]
+            table[prefix].remove(index)
+            if not table[prefix]:
+                del table[prefix]
+            if not table:
+                del self._by_prefix[len(prefix)]
+        if not self.indexes:
+            self._environment.database.observe(None)
+        index.drop()
+        self.cursors.expire(self._environment.database.clock.monotonic_ms())
+
+    def clear(self) -> None:
+        self.aliases = {}
+        for index in list(self.indexes.values()):
+            self.drop(index)
+
+    def commands(self) -> list[list[bytes]]:
+        """Returns the FT.CREATE, FT.ALTER and FT.ALIASADD requests that recreate all definitions."""
+        aliases = [[b"FT.ALIASADD", alias, index.schema.name] for alias, index in self.aliases.items()]
+        return [list(request) for each in self._requests.values() for request in each] + aliases
+
+    def replace(self, commands: Iterable[Sequence[bytes]]) -> None:
+        """Adopts what commands() returned. It applies all valid requests before it raises CommandError."""
+        self.clear()
+        errors = []
+        for request in commands:
+            try:
+                self._apply(request)
+            except CommandError as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+
+    def _apply(self, request: Sequence[bytes]) -> None:
+        from starling.cluster.search.definitions import altered_schema, parse_schema
+
+        match request:
+            case [b"FT.CREATE", name, *args] if name not in self.indexes:
+                self.create(parse_schema(name, args), args)
+            case [b"FT.ALTER", name, *args] if name in self.indexes:
+                self.alter(altered_schema(self.indexes[name].schema, args), args)
+            case [b"FT.ALIASADD", alias, name] if name in self.indexes:
+                self.aliases[alias] = self.indexes[name]
+            case _:
+                raise CommandError("Invalid index definition")
+
+    # Keeping up with the keys
+
+    def report(self, slots: list[Slot], key: bytes) -> None:
+        if self.sizes is not None:
+            self.sizes.report(slots, key)
+        for length, table in self._by_prefix.items():
+            for index in table.get(key[:length], ()):
+                index.before_write(key)
+
+    def report_slot(self, keys: Slot) -> None:
+        for key in keys:
+            for length, table in self._by_prefix.items():
+                for index in table.get(key[:length], ()):
+                    index.mark(key)
+
+    def report_all(self) -> None:
+        for index in self.indexes.values():
+            index.rebuild(index.schema)
+
+    def _resume(self) -> None:
+        """Starts the background job if there is work."""
+        if not self._is_working and self._busy():
+            self._is_working = True
+            self._environment.in_background(self._work())
+
+    def tick(self) -> None:
+        """The cron starts the indexing of dirty keys, so that no write has to set a timer."""
+        self.cursors.expire(self._environment.database.clock.monotonic_ms())
+        self._resume()
+        structures = [each for index in self.indexes.values() for each in index.contents.structures]
+        self.native_bytes = sum([each.bitmap_bytes() for each in structures])
+
+    def _busy(self) -> list[Index]:
+        return [index for index in self.indexes.values() if index.has_work()]
+
+    def _work(self) -> Iterator[None]:
+        try:
+            while busy := self._busy():
+                for index in busy:
+                    if not index.is_dropped:
+                        index.work()
+                        yield
+        finally:
+            self._is_working = False

@@ -1,0 +1,16 @@
+cimport cython
+
+cdef Py_ssize_t _KEY_OVERHEAD_BYTES
+
+
+@cython.final
+cdef class Contents:
+    cdef public object schema, text, digests, live, dead, free, hidden, failures
+    cdef readonly dict by_name, fields, missing, sort_texts, ids, rejected, field_failures
+    cdef readonly list indexed, structures, keys
+    cdef list _parsers, _adders, _missing_at
+    cdef Py_ssize_t _key_bytes
+
+    @cython.locals(at=Py_ssize_t, parsers=list, adders=list, prepared=list)
+    cpdef object add(self, bytes key, list values, object digest)
+    cpdef remove(self, bytes key)

@@ -1,0 +1,24 @@
+cimport cython
+
+from starling.cluster.search.occurrences cimport Part, Reader, Section
+from starling.cluster.search.terms cimport Terms
+
+
+@cython.final
+cdef class Corpus:
+    cdef readonly object vocabulary
+    cdef object _stopwords, _counted
+    cdef dict _sections, _terms
+    cdef list _sequences, _lengths, _top_frequencies
+    cdef long long _sequence_bytes, _counted_length
+
+    @cython.locals(section=Section, before=bytes, added=Py_ssize_t, length=cython.longlong)
+    cpdef add(self, object field, object id_, list strings, bint keeps_empty)
+    @cython.locals(numbers=dict, sequence=bytearray, at=Py_ssize_t, number=cython.uint)
+    cdef bytearray _add_words(self, Terms terms, object id_, list words)
+    @cython.locals(section=Section, terms=Terms)
+    cpdef postings(self, tuple words, tuple fields, bint is_stem)
+    cdef Py_ssize_t length(self, Py_ssize_t id_) except -1
+    @cython.locals(total=cython.longlong)
+    cdef Py_ssize_t _length_of(self, object ids) except -1
+    cdef Py_ssize_t top_frequency(self, Py_ssize_t id_, Reader reader) except -1

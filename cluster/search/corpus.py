@@ -1,0 +1,143 @@
+"""What the TEXT fields of an index share: the vocabulary, and the sequence and length of each document.
+
+occurrences.py describes a sequence.
+"""
+
+from __future__ import annotations
+
+from pyroaring import BitMap
+
+from starling.cluster.search.occurrences import GAP, Part, Reader, Section
+from starling.cluster.search.steps import Steps
+from starling.cluster.search.terms import Terms
+from starling.cluster.search.vocabulary import Vocabulary
+from starling.cluster.search.words import piece_end, words_of
+from starling.cluster.store.values.signals import handle_signals
+
+_IDS_PER_STEP = 2000
+_SEQUENCE_BYTES = 41
+_ID_BYTES = 26
+
+
+class Corpus:
+    def __init__(self, language: str, stopwords: frozenset[bytes]) -> None:
+        self.vocabulary = Vocabulary(language)
+        self._stopwords = stopwords
+        self._sections: dict[int, Section] = {}
+        self._terms: dict[int, Terms] = {}
+        """Both by the field's number."""
+        self._sequences: list[bytes] = []
+        self._sequence_bytes = 0
+        self._lengths: list[int] = []
+        self._top_frequencies: list[int] = []
+        """By id, or 0 until a query needs it."""
+        self._counted = BitMap()
+        self._counted_length = 0
+
+    def add_field(self, section: Section, terms: Terms) -> int:
+        number = self.vocabulary.new_number()
+        self._sections[number], self._terms[number] = section, terms
+        return number
+
+    def add(self, field: int, id_: int, strings: list[bytes], keeps_empty: bool) -> None:
+        while len(self._sequences) <= id_:
+            self._sequences.append(b"")
+            self._lengths.append(0)
+            self._top_frequencies.append(0)
+        section, terms, before = self._sections[field], self._terms[field], self._sequences[id_]
+        sequence, mark = bytearray(before), field
+        for string in strings:
+            sequence += mark.to_bytes(4, "little")
+            mark, start = GAP, 0
+            while True:
+                handle_signals()
+                end = piece_end(string, start)
+                words = [b""] if keeps_empty and not string else words_of(string[start:end])
+                sequence += self._add_words(terms, id_, words)
+                if end >= len(string):
+                    break
+                start = end
+        added = len(sequence) - len(before)
+        self._sequences[id_] = bytes(sequence)
+        self._sequence_bytes += added if before else added + _SEQUENCE_BYTES
+        length = (added // 4 - len(strings)) * section.weight
+        self._lengths[id_] += length
+        self._counted.add(id_)
+        self._counted_length += length
+
+    def _add_words(self, terms: Terms, id_: int, words: list[bytes]) -> bytearray:
+        """Returns their part of the sequence."""
+        numbers, sequence, at = self.vocabulary.numbers, bytearray(4 * len(words)), 0
+        for word in words:
+            known = numbers.get(word)
+            if known is None and word in self._stopwords:
+                continue
+            number = self.vocabulary.add(word) if known is None else known
+            terms.add(word, id_)
+            sequence[at], sequence[at + 1] = number & 0xFF, number >> 8 & 0xFF
+            sequence[at + 2], sequence[at + 3] = number >> 16 & 0xFF, number >> 24
+            at += 4
+        return sequence[:at]
+
+    def sweep(self, dead: BitMap) -> Steps[None]:
+        all_ids = dead.to_array()
+        for start in range(0, len(all_ids), _IDS_PER_STEP):
+            ids = BitMap(all_ids[start : start + _IDS_PER_STEP])
+            self._counted_length -= self._length_of(ids & self._counted)
+            self._counted -= ids
+            for id_ in ids:
+                if id_ < len(self._sequences) and self._sequences[id_]:
+                    self._sequence_bytes -= len(self._sequences[id_]) + _SEQUENCE_BYTES
+                    self._sequences[id_] = b""
+                    self._lengths[id_] = self._top_frequencies[id_] = 0
+            yield
+
+    def release_word(self, word: bytes) -> None:
+        if not any(word in terms for terms in self._terms.values()):
+            self.vocabulary.remove(word)
+
+    def memory_bytes(self) -> int:
+        return self.vocabulary.memory_bytes() + self._sequence_bytes + _ID_BYTES * len(self._sequences)
+
+    def postings(self, words: tuple[bytes, ...], fields: tuple[bytes, ...] | None, is_stem: bool) -> BitMap:
+        """Like Terms.postings(), for any of the words in these fields, or in all."""
+        found = None
+        for number, section in self._sections.items():
+            if (fields is None or section.name in fields) and (section.is_stemmed or not is_stem):
+                terms = self._terms[number]
+                for word in words:
+                    if word in terms:
+                        found = terms.postings(word) if found is None else found | terms.postings(word)
+        return BitMap() if found is None else found
+
+    def reader(self) -> Reader:
+        return Reader(self._sequences, self._sections)
+
+    def watch(self, reader: Reader, words: tuple[bytes, ...], part: Part) -> None:
+        for word in words:
+            if number := self.vocabulary.numbers.get(word):
+                reader.watch(number, part)
+
+    def length(self, id_: int) -> int:
+        """Counts a document's words, each as often as its field's weight."""
+        return self._lengths[id_] if id_ < len(self._lengths) else 0
+
+    def total_length(self, live: BitMap) -> int:
+        """Takes time only for the documents that have left since the last call or sweep."""
+        counted = self._counted
+        if counted != live:
+            self._counted_length += self._length_of(live - counted) - self._length_of(counted - live)
+            self._counted = live.copy()
+        return self._counted_length
+
+    def _length_of(self, ids: BitMap) -> int:
+        total = 0
+        for id_ in ids.to_array():
+            total += self.length(id_)
+        return total
+
+    def top_frequency(self, id_: int, reader: Reader) -> int:
+        """Only TFIDF needs this, so writes do not compute it. The document must have words."""
+        if not self._top_frequencies[id_]:
+            self._top_frequencies[id_] = reader.top_frequency(id_, self.vocabulary.stems)
+        return self._top_frequencies[id_]

@@ -1,0 +1,1 @@
+"""The index structure of each field type."""

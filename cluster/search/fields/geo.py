@@ -1,0 +1,73 @@
+"""The index of a GEO field. It orders points by geohash, as the sorted sets of GEOADD do."""
+
+from __future__ import annotations
+
+from pyroaring import BitMap
+
+from starling.cluster.search.fields.base import FieldIndex, NotIndexable
+from starling.cluster.search.fields.json_values import scalars
+from starling.cluster.search.fields.number_order import NumberOrder
+from starling.cluster.search.query.tree import Circle
+from starling.cluster.search.schema import Field
+from starling.cluster.search.steps import Steps
+from starling.cluster.store.json.scalars import unquoted
+from starling.cluster.store.values import geoshapes
+from starling.cluster.store.values.geohash import degrees_of, is_valid_point, lowest_score, score_at
+from starling.protocol.doubles import parse_decimal
+
+# The eastern and northern edges of the map are in no cell. These coordinates are in the last ones.
+_EAST = 179.999999
+_NORTH = 85.051128
+
+_POLAR_LATITUDE = 86
+
+
+class GeoIndex(FieldIndex):
+    def __init__(self, field: Field) -> None:
+        self.field = field
+        self._order = NumberOrder()
+
+    def from_hash(self, value: bytes) -> list[float]:
+        return [_score(value)]
+
+    def from_json(self, matches: list[bytes]) -> list[float] | None:
+        return [_score(unquoted(text)) for text in scalars(matches, "string")] or None
+
+    def add(self, id_: int, prepared: list[float]) -> None:
+        for score in prepared:
+            self._order.add(score, id_)
+
+    def match(self, node: Circle) -> Steps[BitMap]:
+        shape = geoshapes.Circle(min(node.longitude, _EAST), min(node.latitude, _NORTH), node.radius_m)
+        found, distance_of = BitMap(), shape.distance_of
+        # The shape's cells can miss a part of a circle that comes close to a pole.
+        is_polar = abs(node.latitude) + degrees_of(node.radius_m, 0) > _POLAR_LATITUDE
+        cells, steps = ({0}, 0) if is_polar else (set(shape.cells), shape.steps)
+        for cell in cells:
+            low, high = lowest_score(cell, steps), lowest_score(cell + 1, steps) - 1
+            for block in self._order.blocks(low, high):
+                span = block.span(low, high)
+                points = zip(block.ids[span], block.numbers[span], strict=True)
+                found.update([id_ for id_, score in points if distance_of(score) >= 0])
+                yield
+        return found
+
+    def sweep(self, dead: BitMap) -> Steps[None]:
+        return self._order.sweep(dead)
+
+    def bitmap_bytes(self) -> int:
+        return self._order.bitmap_bytes()
+
+    def memory_bytes(self) -> int:
+        return self._order.memory_bytes()
+
+
+def _score(text: bytes) -> float:
+    east, _, north = text.partition(b"," if b"," in text else b" ")
+    try:
+        longitude, latitude = parse_decimal(east), parse_decimal(north.lstrip())
+    except ValueError:
+        raise NotIndexable("Invalid geo string") from None
+    if not is_valid_point(longitude, latitude):
+        raise NotIndexable(f"Invalid geo coordinates: {longitude:f}, {latitude:f}")
+    return score_at(min(longitude, _EAST), min(latitude, _NORTH))

@@ -1,0 +1,80 @@
+"""The index of a NUMERIC field, which serves both ranges and SORTBY."""
+
+from __future__ import annotations
+
+from array import array
+from math import inf, isfinite
+
+from pyroaring import BitMap
+
+from starling.cluster.search.fields.base import FieldIndex, NotIndexable
+from starling.cluster.search.fields.json_values import scalars
+from starling.cluster.search.fields.number_order import BLOCKS_PER_STEP, NumberOrder
+from starling.cluster.search.query.tree import Range
+from starling.cluster.search.schema import Field
+from starling.cluster.search.steps import Steps
+from starling.protocol.doubles import parse_decimal
+
+
+class NumericIndex(FieldIndex):
+    def __init__(self, field: Field) -> None:
+        self.field = field
+        self.present = BitMap()
+        self.firsts = array("d")
+        """The first number of each id that is `present`. A document is sorted by that."""
+        self._order = NumberOrder()
+
+    def from_hash(self, value: bytes) -> list[float]:
+        try:
+            number = parse_decimal(value)
+            if isfinite(number) or b"inf" in value.lower():
+                return [number]
+        except ValueError:
+            pass
+        raise NotIndexable(f"Invalid numeric value: '{value[:100].decode(errors='replace')}'")
+
+    def from_json(self, matches: list[bytes]) -> list[float] | None:
+        return list(map(parse_decimal, scalars(matches, "number"))) or None
+
+    def add(self, id_: int, prepared: list[float]) -> None:
+        firsts = self.firsts
+        if id_ >= len(firsts):
+            firsts.frombytes(bytes(firsts.itemsize * (id_ + 64 - len(firsts))))
+        firsts[id_] = prepared[0]
+        self.present.add(id_)
+        for number in prepared:
+            self._order.add(number, id_)
+
+    def first(self, id_: int) -> float | None:
+        return self.firsts[id_] if id_ in self.present else None
+
+    def match(self, node: Range) -> Steps[BitMap]:
+        return self._order.between(node.low, node.high)
+
+    def leading(self, ids: BitMap, count: int, is_descending: bool) -> Steps[BitMap]:
+        """Returns a subset of the ids that includes the first `count` in sorted order, and their ties."""
+        direction, firsts, seen, work = -1 if is_descending else 1, self.firsts, BitMap(), 0
+        for block in self._order.blocks(-inf, inf)[::direction]:
+            work += 1
+            if block.members.intersect(ids):
+                work += BLOCKS_PER_STEP // 4
+                for id_, number in zip(block.ids[::direction], block.numbers[::direction], strict=True):
+                    if id_ in ids and firsts[id_] == number:
+                        seen.add(id_)
+                        if len(seen) == count:
+                            return seen | ids & (yield from self._order.between(number, number))
+            if work >= BLOCKS_PER_STEP:
+                work = 0
+                yield
+        return ids
+
+    def sweep(self, dead: BitMap) -> Steps[None]:
+        self.present -= dead
+        del self.firsts[self.present.max() + 1 if self.present else 0 :]
+        yield from self._order.sweep(dead)
+
+    def bitmap_bytes(self) -> int:
+        return self._order.bitmap_bytes()
+
+    def memory_bytes(self) -> int:
+        return self._order.memory_bytes() + len(self.firsts) * self.firsts.itemsize

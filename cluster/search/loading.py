@@ -1,0 +1,90 @@
+"""Reads the values that a query returns. They come from the documents, since no index has a copy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+from starling.cluster.search.extraction import JsonPaths
+from starling.cluster.store.json.nodes import kind_of
+from starling.cluster.store.json.path import InvalidPath
+from starling.cluster.store.json.scalars import unquoted
+from starling.protocol.doubles import parse_decimal
+
+if TYPE_CHECKING:
+    from starling.cluster.search.snapshot import Snapshot
+
+Loader: TypeAlias = Callable[[int], bytes | None]
+
+_ALL_MATCHES_DIALECT: Final = 3
+"""From this dialect on, a path returns an array of its matches, and not the first one."""
+
+
+def number_text(number: float) -> bytes:
+    """Formats a number as results have it: a 64-bit integer in full, and any other with 12 digits."""
+    return b"%d" % number if number % 1 == 0 and abs(number) < 2.0**63 else b"%.12g" % number
+
+
+def loader(snapshot: Snapshot, name: bytes, dialect: int, null: bytes | None = None) -> Loader:
+    """Returns a function from an id to the value of a schema field, hash field or JSON path.
+
+    That gives None if the document has no such value, and `null` for a JSON null.
+    """
+    field = snapshot.field(name)
+    if field is None and name == b"__key":
+        return snapshot.keys.__getitem__
+    identifier = field.identifier if field else name
+    if snapshot.schema.is_json:
+        texts_of = path_reader(snapshot, identifier)
+        if field is None and not name.startswith(b"$"):
+            return lambda _: None
+        if dialect >= _ALL_MATCHES_DIALECT:
+            return lambda id_: b"[%b]" % b",".join(texts) if (texts := texts_of(id_)) else None
+        return lambda id_: _plain(texts[0], null) if (texts := texts_of(id_)) else None
+    value_of: Callable[[int], Any] = snapshot.value
+    if field and field.kind == "NUMERIC":
+        return lambda id_: _as_number(value_of(id_).get(identifier))
+    return lambda id_: value_of(id_).get(identifier)
+
+
+def load_all(snapshot: Snapshot, id_: int, dialect: int) -> list[bytes]:
+    """Returns a whole document as alternating names and values."""
+    value: Any = snapshot.value(id_)
+    if snapshot.schema.is_json:
+        return [b"$", value.text() if dialect < _ALL_MATCHES_DIALECT else b"[%b]" % value.text()]
+    flat: list[bytes] = value.flat()
+    return flat
+
+
+def path_reader(snapshot: Snapshot, path: bytes) -> Callable[[int], list[bytes] | None]:
+    """Returns a function from an id to the matches of a path. An invalid path has none."""
+    try:
+        matches = JsonPaths([path]).matches
+    except InvalidPath:
+        return lambda _: None
+    value_of: Callable[[int], Any] = snapshot.value
+    return lambda id_: matches(value_of(id_))[0]
+
+
+def _plain(text: bytes, null: bytes | None) -> bytes | None:
+    kind = kind_of(text)
+    if kind == "string":
+        return unquoted(text)
+    if kind == "number":
+        return number_text(parse_decimal(text))
+    if kind == "boolean":
+        return b"1" if text == b"true" else b"0"
+    return null if kind == "null" else text
+
+
+def number_in(text: bytes | None) -> float | None:
+    """Parses the value of a NUMERIC field, which with NOINDEX can be anything."""
+    try:
+        return parse_decimal(text) if text else None
+    except ValueError:
+        return None
+
+
+def _as_number(text: bytes | None) -> bytes | None:
+    number = number_in(text)
+    return text if number is None else number_text(number)

@@ -1,0 +1,69 @@
+cimport cython
+
+ctypedef const unsigned char* Data
+
+cdef Py_ssize_t _GAP_POSITIONS, _STEP_WORK, _MAX_POSITIONS
+
+
+@cython.final
+@cython.no_gc
+cdef class Section:
+    cdef object name
+    cdef long long weight, stem_weight
+    cdef bint is_stemmed
+
+
+@cython.final
+@cython.no_gc
+cdef class Part:
+    cdef readonly list children
+    cdef public Py_ssize_t needed, count, rank
+    cdef public double weight, idf
+    cdef public tuple fields
+    cdef public bint is_stem
+    cdef public Part pattern
+    cdef object ids
+    cdef list positions
+    cdef double frequency
+    cdef Py_ssize_t seen_in, found_in
+
+    @cython.locals(child=Part, count=Py_ssize_t)
+    cdef bint matches(self, Py_ssize_t id_) except -1
+    @cython.locals(child=Part, found=list)
+    cdef list positions_in(self, Py_ssize_t id_)
+
+
+@cython.final
+@cython.no_gc
+cdef class Reader:
+    cdef list _sequences
+    cdef Section _no_section
+    cdef dict _wanted
+    cdef bytearray _filter
+    cdef public bint needs_positions, is_for_scores
+    cdef Py_ssize_t watched, work, _positions
+
+    cdef bint ends_step(self) noexcept
+    @cython.locals(
+        sequence=bytes, data=Data, wanted=Data, size=Py_ssize_t, at=Py_ssize_t, shift=Py_ssize_t,
+        section=Section, parts=list,
+    )
+    cdef read(self, Py_ssize_t id_)
+    @cython.locals(id_=Py_ssize_t)
+    cpdef bint find_near(self, object ids, Part phrase, long long slop, bint is_in_order, object found) except -1
+    @cython.locals(sequence=bytes, data=Data, at=Py_ssize_t, section=Section, number=object)
+    cdef top_frequency(self, Py_ssize_t id_, list stems)
+    @cython.locals(pattern=Part, is_named=bint)
+    cdef _note(self, Part part, Py_ssize_t id_, Section section, Py_ssize_t position)
+
+
+cdef int _number_at(Data data, Py_ssize_t at) noexcept
+@cython.locals(
+    child=Part, positions=list, cursors=list, count=Py_ssize_t, start=cython.longlong, rounds=Py_ssize_t,
+    low=Py_ssize_t, high=Py_ssize_t, index=Py_ssize_t, at=Py_ssize_t, least=Py_ssize_t, position=Py_ssize_t,
+)
+cdef bint _are_near(Part phrase, Py_ssize_t id_, long long slop, bint is_in_order) except -1
+@cython.locals(child=Part, count=Py_ssize_t, squares=double, distance=double)
+cpdef Py_ssize_t spread(Part root, Py_ssize_t id_) except -1
+@cython.locals(at_first=Py_ssize_t, at_second=Py_ssize_t, least=Py_ssize_t, difference=Py_ssize_t)
+cdef Py_ssize_t _distance(list first, list second) except -2

@@ -1,0 +1,125 @@
+"""Finds the documents that match a query tree.
+
+Each node is matched among the documents that its siblings have left, and cheap conditions go first. So a
+selective tag spares most of the work of a phrase or a vector range.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from pyroaring import BitMap
+
+from starling.cluster.search.query.tree import (
+    And,
+    Circle,
+    FieldNode,
+    Missing,
+    Nearest,
+    Node,
+    Not,
+    Optional,
+    Or,
+    Range,
+    Tags,
+    Term,
+    VectorRange,
+)
+from starling.cluster.search.steps import Steps
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from starling.cluster.search.fields.vector import VectorIndex
+    from starling.cluster.search.query.options import QueryOptions
+    from starling.cluster.search.snapshot import Snapshot
+
+_KEYS_PER_STEP = 2000
+_COSTS = {
+    kind: cost
+    for cost, kind in enumerate((Tags, Missing, Term, Range, Or, And, Not, Circle, VectorRange, Optional))
+}
+
+
+class Found:
+    """`ids` is the result. `distances` has those of each vector condition, by its distance name.
+
+    `matched` has each node's matches, which are complete for the documents that all its ancestors match.
+    These sets can be the same object, so nobody may change them.
+    """
+
+    __slots__ = ("distances", "ids", "matched")
+
+    def __init__(self, ids: BitMap) -> None:
+        self.ids = ids
+        self.distances: dict[bytes, dict[int, float]] = {}
+        self.matched: dict[Node, BitMap] = {}
+
+
+def find(snapshot: Snapshot, tree: Node, options: QueryOptions) -> Steps[Found]:
+    if options.in_keys is None:
+        found = Found(snapshot.live.copy())
+    else:
+        found = Found((yield from _ids_of(snapshot, options.in_keys)))
+    found.ids = yield from _match(snapshot, tree, found.ids, found)
+    return found
+
+
+def _ids_of(snapshot: Snapshot, keys: list[bytes]) -> Steps[BitMap]:
+    ids = BitMap()
+    for start in range(0, len(keys), _KEYS_PER_STEP):
+        if start:
+            yield
+        ids.update(
+            [id_ for id_ in map(snapshot.id_of, keys[start : start + _KEYS_PER_STEP]) if id_ is not None]
+        )
+    return ids & snapshot.live
+
+
+def _cost(node: Node) -> int:
+    return _COSTS.get(type(node), 0)
+
+
+def _match(snapshot: Snapshot, node: Node, among: BitMap, found: Found) -> Steps[BitMap]:
+    """Visits every node even if no candidate is left, so that errors do not depend on the data."""
+    ids = among
+    if type(node) is And:
+        for child in sorted(node.children, key=_cost):
+            ids = yield from _match(snapshot, child, ids, found)
+            yield
+        if node.slop is not None and ids and snapshot.text is not None:
+            ids = yield from snapshot.text.near(snapshot, node, ids)
+    elif type(node) is Or:
+        ids = BitMap()
+        for child in node.children:
+            ids |= yield from _match(snapshot, child, among, found)
+            yield
+    elif type(node) is Term:
+        text = snapshot.text
+        ids = among & (yield from text.match(node)) if among and text is not None else BitMap()
+    elif type(node) is Not:
+        ids = among - (yield from _match(snapshot, node.child, among, found))
+    elif type(node) is Optional:
+        yield from _match(snapshot, node.child, among, found)
+    elif type(node) is Missing:
+        ids = among & snapshot.missing(node.name)
+    elif type(node) is Nearest or type(node) is VectorRange:
+        ids = yield from _match_vectors(snapshot, node, among, found)
+    elif isinstance(node, FieldNode) and among:
+        ids = among & (yield from cast("Any", snapshot.fields[node.name]).match(node))
+    found.matched[node] = ids
+    return ids
+
+
+def _match_vectors(
+    snapshot: Snapshot, node: Nearest | VectorRange, among: BitMap, found: Found
+) -> Steps[BitMap]:
+    vectors = cast("VectorIndex", snapshot.fields[node.name])
+    if isinstance(node, Nearest):
+        among = yield from _match(snapshot, node.child, among, found)
+        distances = yield from vectors.nearest(snapshot, node, among)
+    else:
+        distances = yield from vectors.within(snapshot, node, among)
+    if node.distance_name:
+        found.distances[node.distance_name] = distances
+    return BitMap(distances)

@@ -1,0 +1,120 @@
+"""The options that FT.SEARCH and FT.AGGREGATE share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from starling.cluster.search.scoring import SCORERS
+from starling.cluster.search.words import LANGUAGES
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
+from starling.protocol.integers import parse_integer
+
+DIALECT_MAX = 4
+_ABSENT = b"Expected an argument, but none provided"
+
+
+@dataclass(slots=True)
+class QueryOptions:
+    dialect: int = 1
+    params: dict[bytes, bytes] = field(default_factory=dict)
+    language: str | None = None
+    """None stands for the language of the index."""
+    is_verbatim: bool = False
+    keeps_stopwords: bool = False
+    scorer: str = "BM25STD"
+    timeout_ms: int | None = None
+    in_keys: list[bytes] | None = None
+    in_fields: tuple[bytes, ...] | None = None
+    slop: int | None = None
+    is_in_order: bool = False
+
+    def take(self, args: list[bytes], at: int) -> int:
+        """Reads the option at a position, and returns the next position. Returns `at` for another option."""
+        match args[at].upper():
+            case b"DIALECT":
+                self.dialect = _unsigned(args, at, "Need an argument for DIALECT")
+                if not 1 <= self.dialect <= DIALECT_MAX:
+                    raise CommandError(f"DIALECT requires a non negative integer >=1 and <= {DIALECT_MAX}")
+            case b"PARAMS":
+                self._set_params(list_after(args, at))
+                at += 2 * len(self.params)
+            case b"SCORER":
+                self.scorer = value_after(args, at)[:QUOTED_BYTES_MAX].decode("latin-1")
+                if self.scorer not in SCORERS:
+                    raise CommandError(f"No such scorer {self.scorer}")
+            case b"LANGUAGE":
+                self.language = value_after(args, at).lower().decode("latin-1")
+                if self.language not in LANGUAGES:
+                    raise CommandError("No such language")
+            case b"TIMEOUT":
+                self.timeout_ms = _unsigned(args, at, "Need argument for TIMEOUT")
+                if self.timeout_ms < 0:
+                    raise CommandError("TIMEOUT requires a non negative integer")
+            case b"INKEYS":
+                self.in_keys = list_after(args, at)
+                at += len(self.in_keys)
+            case b"INFIELDS":
+                names = list_after(args, at)
+                self.in_fields = tuple(names) or None
+                at += len(names)
+            case b"SLOP":
+                slop = integer_after(args, at)
+                self.slop = slop if slop >= 0 else None
+            case b"VERBATIM":
+                self.is_verbatim = True
+                return at + 1
+            case b"NOSTOPWORDS":
+                self.keeps_stopwords = True
+                return at + 1
+            case b"INORDER":
+                self.is_in_order = True
+                return at + 1
+            case _:
+                return at
+        return at + 2
+
+    def _set_params(self, pairs: list[bytes]) -> None:
+        if self.params:
+            raise CommandError("Multiple PARAMS are not allowed. Parameters can be defined only once")
+        if not pairs or len(pairs) % 2:
+            raise CommandError("Parameters must be specified in PARAM VALUE pairs")
+        for at in range(0, len(pairs), 2):
+            if pairs[at] in self.params:
+                raise CommandError(b"Duplicate parameter `%s`" % pairs[at][:QUOTED_BYTES_MAX])
+            self.params[pairs[at]] = pairs[at + 1]
+
+
+def value_after(args: list[bytes], at: int) -> bytes:
+    """Returns the argument of the option whose name is at a position."""
+    if at + 1 == len(args):
+        raise _bad_arguments(args[at], _ABSENT)
+    return args[at + 1]
+
+
+def integer_after(args: list[bytes], at: int) -> int:
+    number = parse_integer(value_after(args, at))
+    if number is None:
+        raise _bad_arguments(args[at], b"Could not convert argument to expected type")
+    return number
+
+
+def list_after(args: list[bytes], at: int) -> list[bytes]:
+    """Returns the items of an option of the form `NAME count item...`."""
+    count = integer_after(args, at)
+    if count < 0:
+        raise _bad_arguments(args[at], b"Value is outside acceptable bounds")
+    if at + 2 + count > len(args):
+        raise _bad_arguments(args[at], _ABSENT)
+    return args[at + 2 : at + 2 + count]
+
+
+def _unsigned(args: list[bytes], at: int, if_absent: str) -> int:
+    """Returns a negative number for an invalid argument."""
+    if at + 1 == len(args):
+        raise CommandError(if_absent)
+    number = parse_integer(args[at + 1])
+    return -1 if number is None else number
+
+
+def _bad_arguments(name: bytes, reason: bytes) -> CommandError:
+    return CommandError(b"Bad arguments for %s: %s" % (name.upper(), reason))

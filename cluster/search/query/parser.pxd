@@ -1,0 +1,34 @@
+cimport cython
+
+from starling.cluster.search.query.conditions cimport parse_brackets, parse_tags
+from starling.cluster.search.query.tokens cimport Tokens
+
+cdef dict _POWERS, _LEGACY_POWERS, _KINDS
+
+
+@cython.final
+@cython.no_gc
+cdef class _Parser:
+    cdef Tokens tokens
+    cdef object schema, options
+    cdef dict powers, fields
+    cdef Py_ssize_t depth, field_at
+    cdef tuple scope
+    cdef bint is_scoped
+    cdef set closed, phrases
+    cdef list vectors, terms
+
+    cdef object query(self)
+    @cython.locals(count=Py_ssize_t)
+    cdef bint skip_star(self) except -1
+    @cython.locals(power=int)
+    cdef object expression(self, int floor)
+    cdef object joined(self, object kind, object left, object right)
+    cdef object operand(self)
+    cdef object field(self)
+    cdef object indexed(self, bytes name, str kind)
+    cdef object checked(self, object node)
+    cdef bint is_stopword(self, bytes word) except -1
+    cdef object word(self)
+    cdef object legacy_words(self)
+    cdef object term(self, object pattern, object language=*)

@@ -1,0 +1,17 @@
+cimport cython
+
+cdef Py_ssize_t _MAX_ARRAY_IDS, _WORD_BYTES, _ARRAY_BYTES, _BITMAP_BYTES
+cdef object BitMap
+
+
+@cython.final
+cdef class Terms:
+    cdef dict _postings
+    cdef object _sorted, _expanded
+    cdef long long _bytes, _bitmap_bytes, _additions
+
+    cpdef add(self, object word, object id_)
+    cdef _replace(self, object word, object ids)
+    cdef _count(self, object ids, int sign)
+    cpdef postings(self, object word)
+    cdef bint _survives(self, object word, object dead) except -1

@@ -1,0 +1,163 @@
+"""A map from words or tags to the ids of the documents that have them."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterator
+from itertools import islice
+from sys import getsizeof
+from typing import Any
+
+from pyroaring import BitMap
+from sortedcontainers import SortedList
+
+from starling.cluster.search.patterns import Matcher
+from starling.cluster.search.query.tree import Pattern
+from starling.cluster.search.steps import Steps
+from starling.cluster.spec.errors import CommandError
+
+MAX_EXPANSIONS = 100_000
+
+_MAX_ARRAY_IDS = 64
+_WORDS_PER_STEP = 500
+
+_WORD_BYTES = 90
+_ARRAY_BYTES = 104
+_BITMAP_BYTES = 240
+
+
+class Terms:
+    """Most words occur once or rarely, so their postings are a bare id, then an array, and then a bitmap."""
+
+    def __init__(self) -> None:
+        self._postings: dict[bytes, Any] = {}
+        self._sorted = SortedList()
+        self._bytes = self._bitmap_bytes = self._additions = 0
+        self._expanded: tuple[Pattern, int, list[bytes]] | None = None
+        """The last expansion, and `_additions` at its start. A query needs it again for its scores."""
+
+    def __len__(self) -> int:
+        return len(self._postings)
+
+    def __contains__(self, word: bytes) -> bool:
+        return word in self._postings
+
+    def add(self, word: bytes, id_: int) -> None:
+        """A document may repeat a word, until the next document is added."""
+        ids = self._postings.get(word)
+        if type(ids) is BitMap:
+            if id_ not in ids:
+                ids.add(id_)
+                self._bitmap_bytes += 2
+        elif ids is None:
+            self._postings[word] = id_
+            self._sorted.add(word)
+            self._additions += 1
+            self._bytes += _WORD_BYTES + len(word)
+        elif type(ids) is int:
+            if ids != id_:
+                self._replace(word, array("I", (ids, id_)))
+        elif ids[-1] != id_:
+            ids.append(id_)
+            self._bytes += 4
+            if len(ids) > _MAX_ARRAY_IDS:
+                self._replace(word, BitMap(ids, optimize=False))
+
+    def _replace(self, word: bytes, ids: Any) -> None:
+        self._count(self._postings[word], -1)
+        self._count(ids, 1)
+        self._postings[word] = ids
+
+    def _count(self, ids: Any, sign: int) -> None:
+        if type(ids) is BitMap:
+            self._bitmap_bytes += sign * (_BITMAP_BYTES + 2 * len(ids))
+        elif type(ids) is not int:
+            self._bytes += sign * (_ARRAY_BYTES + 4 * len(ids))
+
+    def postings(self, word: bytes) -> BitMap:
+        """The result may have dead ids, and the caller must not change it."""
+        ids = self._postings.get(word)
+        return ids if type(ids) is BitMap else BitMap((ids,) if type(ids) is int else ids)
+
+    def union(self, words: list[bytes]) -> Steps[BitMap]:
+        """Like postings(), for the documents with any of the words."""
+        if len(words) == 1:
+            return self.postings(words[0])
+        found = BitMap()
+        for start in range(0, len(words), _WORDS_PER_STEP):
+            if start:
+                yield
+            few, many = array("I"), []
+            for word in words[start : start + _WORDS_PER_STEP]:
+                ids = self._postings.get(word)
+                if type(ids) is BitMap:
+                    many.append(ids)
+                elif type(ids) is int:
+                    few.append(ids)
+                elif ids is not None:
+                    few.extend(ids)
+            found = found.union(BitMap(few, optimize=False), *many)
+        return found
+
+    def batches(self, prefix: bytes = b"") -> Iterator[list[bytes]]:
+        """Yields the words with a prefix in order, a step's worth at a time. They may change in between."""
+        start, stem = prefix, prefix.rstrip(b"\xff")
+        stop = stem[:-1] + bytes([stem[-1] + 1]) if stem else None
+        while True:
+            words = list(islice(self._sorted.irange(start, stop, (True, False)), _WORDS_PER_STEP))
+            yield words
+            if len(words) < _WORDS_PER_STEP:
+                return
+            start = words[-1] + b"\0"
+
+    def expand(self, pattern: Pattern) -> Steps[list[bytes]]:
+        """Returns the words that match, in order. The caller folds the pattern, and leaves the list alone."""
+        if pattern.kind == "exact":
+            return [pattern.text] if pattern.text in self._postings else []
+        additions = self._additions
+        if self._expanded is not None and self._expanded[:2] == (pattern, additions):
+            return self._expanded[2]
+        matcher, found = Matcher(pattern), []
+        for words in self.batches(matcher.prefix):
+            found += matcher.among(words)
+            if len(found) > MAX_EXPANSIONS:
+                raise CommandError(f"ERR A pattern matches more than {MAX_EXPANSIONS} words or tags")
+            yield
+        self._expanded = (pattern, additions, found)
+        return found
+
+    def sweep(self, dead: BitMap, on_removed: Callable[[bytes], None] | None = None) -> Steps[None]:
+        for words in self.batches():
+            for word in words:
+                if not self._survives(word, dead):
+                    self._bytes -= _WORD_BYTES + len(word)
+                    self._count(self._postings.pop(word), -1)
+                    self._sorted.remove(word)
+                    if on_removed is not None:
+                        on_removed(word)
+            yield
+        self._expanded = None
+        self._postings = shrunk(self._postings)
+
+    def _survives(self, word: bytes, dead: BitMap) -> bool:
+        """Removes the dead ids of a word, unless it has no others."""
+        ids = self._postings[word]
+        if type(ids) is int:
+            return ids not in dead
+        left = ids - dead if type(ids) is BitMap else [id_ for id_ in ids if id_ not in dead]
+        if len(left) == 1:
+            self._replace(word, left[0])
+        elif 1 < len(left) < len(ids):
+            self._replace(word, left if len(left) > _MAX_ARRAY_IDS else array("I", left))
+        return len(left) > 0
+
+    def memory_bytes(self) -> int:
+        return self._bytes + self._bitmap_bytes
+
+    def bitmap_bytes(self) -> int:
+        return self._bitmap_bytes
+
+
+def shrunk(table: dict[bytes, Any]) -> dict[bytes, Any]:
+    """Returns a copy of a mostly empty dict, because deletions free none of its memory."""
+    return dict(table.items()) if getsizeof(table) > 200 * len(table) else table

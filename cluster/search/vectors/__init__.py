@@ -1,0 +1,1 @@
+"""The parts of a VECTOR field: its formats, storage, compact codes and distance loops."""

@@ -1,0 +1,144 @@
+"""Who may use an index, and what happens to a query that runs in time slices."""
+
+from itertools import count, zip_longest
+
+import pytest
+
+from starling.cluster.commands.search.slices import FIRST_SLICE_NS, INTERRUPTED, TIMED_OUT
+from starling.protocol.resp.types import LATER, OK, ErrorReply
+from tests.support.engine_harness import Client, EngineHarness
+from tests.support.local import Local
+
+QUERY = "FT.SEARCH i * SORTBY n LIMIT 0 1000"
+
+
+def run(client, *lines):
+    return [client.call(*line.split()) for line in lines][-1]
+
+
+def is_denied(reply):
+    return type(reply) is ErrorReply and b"NOPERM" in reply
+
+
+@pytest.mark.parametrize(
+    ("rules", "reads", "deletes"),
+    [
+        ("~a:* ~b:*", True, True),
+        ("~[ab]*", True, True),
+        ("%R~*", True, False),
+        ("%W~*", False, False),
+        ("~a:*", False, False),
+        ("~a: ~b:", False, False),
+        ("~*:", False, False),
+        ("~?[:*", False, False),
+        ("~a:* ~b:1*", False, False),
+        ("~a:* (+@search ~b:*)", False, False),
+        ("~a:* (+get ~*)", False, False),
+        ("(+@search ~*)", True, True),
+    ],
+)
+def test_one_selector_must_cover_all_prefixes(rules, reads, deletes):
+    node = Local()
+    run(node, "FT.CREATE i PREFIX 2 a: b: SCHEMA t TAG", "FT.ALIASADD x i", "HSET a:1 t 1", "HSET b:1 t 1")
+    _, cursor = run(node, "FT.AGGREGATE i * LOAD 1 t WITHCURSOR COUNT 1")
+    assert run(node, f"ACL SETUSER default resetkeys -@all +@search +eval {rules}") == OK
+    requests = "SEARCH i *", "SEARCH x *", "AGGREGATE x *", "TAGVALS i t", "INFO x", f"CURSOR READ i {cursor}"
+    for request in (*requests, "CREATE j PREFIX 2 a: b: SCHEMA t TAG", "ALTER i SCHEMA ADD u TAG"):
+        assert is_denied(run(node, f"FT.{request}")) != reads, request
+    assert is_denied(node.call("EVAL", "return redis.call('FT.SEARCH', 'i', '*')", 0)) != reads
+    assert bool(run(node, "FT._LIST")) == reads
+    assert is_denied(run(node, "FT.ALIASDEL x")) != reads
+    assert is_denied(run(node, "FT.DROPINDEX i DD")) != deletes
+
+
+def test_a_sharded_cluster_refuses_all_commands():
+    node = Local(cluster=True)
+    requests = "CREATE i SCHEMA t TAG", "SEARCH i *", "AGGREGATE i *", "_LIST", "ALIASDEL x", "CURSOR DEL i 1"
+    for request in requests:
+        assert b"sharded cluster" in run(node, f"FT.{request}"), request
+
+
+class SlowNode:
+    """A node on which every step takes a whole slice, and whose index is yet to be built."""
+
+    def __init__(self):
+        self.other = EngineHarness()
+        self.client, self.server, self.jobs = Client(self.other), self.other.server, []
+        self.server.host.in_foreground = self.jobs.append
+        self.server.host.in_background = lambda _job: None
+        run(self.other, *(f"HSET k{n} n {n}" for n in range(600)), "FT.CREATE i SCHEMA n NUMERIC")
+        self.other.stopwatch.step_usec = FIRST_SLICE_NS // 1000 + 1
+
+    def finish(self):
+        for _ in self.jobs.pop():
+            pass
+        assert not self.server.waiters
+        return self.client.take_pending()
+
+
+@pytest.fixture
+def node():
+    return SlowNode()
+
+
+def test_a_long_query_shows_one_moment_while_others_write(node):
+    assert run(node.client, QUERY) is LATER
+    for number, _ in zip(count(1000), node.jobs[0]):
+        run(node.other, "MULTI", f"HSET k0 n -{number}", f"HSET k599 n {number}", "EXEC")
+    lines = node.finish().split()
+    assert lines[1] == b":600" and lines[3] == b"k0"
+    assert int(lines[8]) == -int(lines[-1]) or (lines[8], lines[-1]) == (b"0", b"599")
+
+
+def test_transactions_and_scripts_run_a_query_to_its_end(node):
+    assert run(node.client, "MULTI", QUERY, "EXEC")[0][0] == 600
+    assert node.client.call("EVAL", "return redis.call(unpack(ARGV))[1]", 0, *QUERY.split()) == 600
+    assert run(node.client, "MULTI", f"{QUERY} TIMEOUT 1", "EXEC") == [TIMED_OUT]
+    assert not node.jobs
+
+
+@pytest.mark.parametrize("is_built", [False, True])
+@pytest.mark.parametrize("change", ["FT.DROPINDEX i", "FLUSHALL"])
+def test_a_dropped_index_gives_an_error(node, change, is_built):
+    if is_built:
+        run(node.client, "MULTI", QUERY, "EXEC")
+    assert run(node.client, QUERY) is LATER
+    run(node.other, change)
+    reply = node.finish()
+    assert reply.startswith(b"-") and b"internal" not in reply
+
+
+def test_the_default_timeout_gives_an_error(node):
+    run(node.client, QUERY)
+    node.other.stopwatch.step_usec = 60_000_000
+    assert TIMED_OUT in node.finish()
+
+
+def test_a_role_change_gives_an_error(node):
+    run(node.client, QUERY)
+    node.server.replication.primary = "127.0.0.1", 1
+    assert INTERRUPTED in node.finish()
+
+
+def test_a_closed_client_ends_its_query(node):
+    run(node.client, QUERY)
+    node.other.engine.close(node.client.session)
+    assert list(node.jobs[0]) == [] and node.finish() == b""
+
+
+@pytest.mark.parametrize("request_", ["CREATE x PREFIX 1 a: SCHEMA t TAG", "ALIASUPDATE x a", "ALIASADD b a"])
+def test_a_user_cannot_take_over_the_name_of_another_index(request_):
+    node = Local()
+    run(node, *(f"FT.CREATE {each} PREFIX 1 {each}: SCHEMA t TAG" for each in "ab"), "FT.ALIASADD x b")
+    assert is_denied(run(node, "ACL SETUSER default resetkeys ~a:*", f"FT.{request_}"))
+
+
+def test_unfinished_replies_are_limited_and_do_not_count_as_data(node):
+    run(node.other, *(f"HSET k{n} text {'x' * 200_000}" for n in range(20)), "CONFIG SET maxmemory 100mb")
+    clients, peak_bytes = [Client(node.other) for _ in range(12)], 0
+    assert {run(each, QUERY) for each in clients} == {LATER}
+    for _ in zip_longest(*node.jobs):
+        peak_bytes = max(peak_bytes, node.server.search.replies.size_bytes)
+        assert node.server.waiting_bytes() >= node.server.search.replies.size_bytes
+    assert 20 << 20 < peak_bytes <= 32 << 20 and not node.server.search.replies.size_bytes
+    assert {each.take_pending().split()[0] for each in clients} == {b"*1201", b"-TRYAGAIN"}

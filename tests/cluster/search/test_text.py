@@ -1,0 +1,125 @@
+"""Tests for what tests/parity/test_search_text.py cannot compare with RediSearch 2.10."""
+
+from math import log
+from random import Random
+
+import pytest
+from pyroaring import BitMap
+
+from starling.cluster.search import corpus, occurrences
+from starling.cluster.search.fields.text import TextIndex
+from starling.cluster.search.schema import Field, Schema
+from starling.cluster.search.scoring import SCORERS
+from starling.cluster.search.vocabulary import stem_of
+from starling.cluster.search.words import LANGUAGES, words_of
+from tests.support.frames import parse_reply
+from tests.support.local import Local
+
+
+def indexed(*texts, schema: str = "t TEXT u TEXT") -> Local:
+    local = Local()
+    local.call("FT.CREATE", "i", "SCHEMA", *schema.split())
+    for key, text in enumerate(texts):
+        local.call("HSET", key, "t", text)
+    return local
+
+
+def scores(local: Local, query: str, *options: str) -> dict[int, float]:
+    reply = local.raw("FT.SEARCH", "i", query, "NOCONTENT", "WITHSCORES", "DIALECT", 2, *options)
+    _count, *items = (each.text for each in parse_reply(reply).children)
+    return dict(zip(map(int, items[::2]), map(float, items[1::2]), strict=True))
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        (b"One,two_2\tx\ny \0z", [b"one", b"two_2", b"xy", b"z"]),
+        (rb"a\-b c\\ d\ e f\\\.g \H", [b"a-b", b"c\\", b"d e", b"f\\.g", b"h"]),
+        (b"A\xff\xc3\x84 \1 \\", [b"a\xff\xc3\xa4"]),
+    ],
+)
+def test_words(text, words):
+    assert words_of(text) == words
+
+
+def test_every_language_has_a_stemmer():
+    assert all(stem_of(b"words", language) for language in LANGUAGES)
+    assert stem_of(b"lichamelijk", "dutch") == b"licham"
+
+
+def test_case_is_folded_beyond_ascii():
+    local = indexed("ÉCOLE Привет", "ecole")
+    assert all([*scores(local, query)] == [0] for query in ("école", "ПРИВ*", "%прЮвет%"))
+
+
+def test_only_indexempty_finds_an_empty_text():
+    assert [*scores(indexed("", " ", "the", "x", schema="t TEXT INDEXEMPTY"), '@t:""')] == [0]
+
+
+def test_a_phrase_needs_each_word_in_its_own_field():
+    local = indexed("very good", "very very good", "good very")
+    local.call("HSET", 2, "u", "so very good")
+    assert [*scores(local, '"very very"')] == [1]
+    assert sorted(scores(local, '@t:"very good"')) == [0, 1]
+    assert sorted(scores(local, "@t:(ve* go*)=>{$slop:0;$inorder:true}")) == [0, 1]
+
+
+def test_the_default_scorer_is_okapi_bm25():
+    local = indexed("fox fox dog", "cat")
+    expected = log(2) * 2 * 2.2 / (2 + 1.2 * (0.25 + 0.75 * 3 / 2))
+    assert scores(local, "fox") == scores(local, "fo*") == pytest.approx({0: expected})
+    assert scores(local, "(fox)=>{$weight:3}") == pytest.approx({0: 3 * expected})
+
+
+@pytest.mark.slow
+def test_scores_do_not_depend_on_earlier_versions():
+    rng, aged, texts = Random(1), indexed(), [""] * 8
+    for number in range(1500):
+        words = ["run", "runs", "fox", f"w{number // 50}ings", f"run{number}"]
+        key = number % 8
+        texts[key] = " ".join(rng.choices(words, k=rng.randint(1, 6)))
+        aged.call("HSET", key, "t", texts[key])
+        if number % 500 == 499:
+            fresh = indexed(*texts)
+            for query in ("running fox", "ru*", "*", '"run fox"', words[3]):
+                for scorer in SCORERS:
+                    assert scores(aged, query, "SCORER", scorer) == scores(fresh, query, "SCORER", scorer)
+        elif key == 0:
+            scores(aged, "fox", "SCORER", "TFIDF")
+
+
+def test_sweeps_keep_memory_bounded():
+    fields = (Field(b"t", b"t", "TEXT"), Field(b"u", b"u", "TEXT"))
+    parts, sizes = [*map(TextIndex(Schema(b"i", False, fields)).field_index, fields)], set()
+    for number in range(5):
+        for part in parts:
+            part.add(0, [b"a%dbings shared shares" % number])
+        for part in parts:
+            list(part.sweep(BitMap([0])))
+        sizes.add(sum(part.memory_bytes() for part in parts))
+    assert len(sizes) == 1
+
+
+def test_a_long_text_lets_signal_handlers_run(monkeypatch):
+    calls = []
+    monkeypatch.setattr(corpus, "handle_signals", lambda: calls.append(None))
+    local = indexed(("x" * 50 + "\\ tail ") * 10_000 + "last words")
+    assert scores(local, '"last words"')
+    assert not scores(local, "tail")
+    assert len(calls) > 8
+
+
+def test_a_query_has_a_limit_on_all_its_words(monkeypatch):
+    monkeypatch.setattr(occurrences, "MAX_QUERY_WORDS", 3)
+    assert b"more than 3 words" in indexed("aa1 aa2 bb1 bb2").raw("FT.SEARCH", "i", "aa* bb*", "WITHSCORES")
+
+
+@pytest.mark.parametrize("scorer", SCORERS[:5])
+def test_a_weight_applies_to_stemmed_words(scorer):
+    local = indexed("medical", "cancers", "other")
+    plain = scores(local, "~@t:(other | medical | cancers)", "SCORER", scorer)
+    query = "~@t:(other | medical=>{$weight:3.4} | cancers=>{$weight:5})"
+    assert all(plain.values())
+    assert scores(local, query, "SCORER", scorer) == pytest.approx(
+        {0: 3.4 * plain[0], 1: 5 * plain[1], 2: plain[2]}
+    )
