@@ -21,13 +21,14 @@ from rich.filesize import decimal
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
+from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.admin.client import Address, AdminError, ServerError, show
 from starling.tools.admin.common.slots import ranges, show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
 from starling.tools.admin.settings.copying import count_entries
 from starling.tools.admin.settings.state import Entries
-from starling.tools.backup import shared_state
+from starling.tools.backup import indexes, shared_state
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
 from starling.tools.backup.manifest import SHARED_NAME, Manifest, ShardEntry
@@ -169,8 +170,18 @@ class Backup:
                         replication_offset=copy.position.offset,
                     )
                 )
+                if REDIS_MODULE_TYPE in file.skipped_modules and not any(each.indexes for each in entries):
+                    entries[-1].indexes = self._redis_indexes(copy.source)
                 done_bytes += copy.received_bytes
         return entries
+
+    def _redis_indexes(self, address: Address) -> list[list[str]]:
+        try:
+            found = indexes.read_from_redis(self._nodes.client(address))
+        except AdminError as error:
+            say(f"warning: `starling restore` will create no search indexes from this backup: {error}")
+            return []
+        return [[arg.decode(errors="surrogateescape") for arg in request] for request in found]
 
     def _count_keys(self, file: RdbFile, copy: ShardCopy, stage: Stage, done_bytes: int) -> int | None:
         stage.done_bytes = lambda: done_bytes + file.offset

@@ -9,10 +9,11 @@ from itertools import chain
 from pathlib import Path
 from typing import TypeAlias
 
+from starling.protocol import search_definitions
 from starling.protocol.aof_manifest import CorruptManifest, parse_manifest
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
-from starling.protocol.rdb.file_records import FunctionLibrary, KeyRecord
+from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import manifest
 from starling.tools.backup.large_key import LargeKey
@@ -50,6 +51,20 @@ class InputFile:
                 if aof.base is not None and aof.base.name == path.name:
                     return any((path.parent / each.name).stat().st_size for each in aof.increments)
         return False
+
+    def definitions(self) -> list[list[bytes]]:
+        """Returns the requests that create the search indexes. Raises AdminError if they are damaged."""
+        if self.entry is not None and self.entry.indexes:
+            return [[arg.encode(errors="surrogateescape") for arg in each] for each in self.entry.indexes]
+        for part in self.rdb.parts():
+            if not isinstance(part, AuxField):
+                break
+            if part.name == search_definitions.AUX_FIELD:
+                try:
+                    return search_definitions.decode(part.value)
+                except ValueError as error:
+                    raise AdminError(f"{self.rdb.path}: {error}") from error
+        return []
 
     def check(self) -> None:
         """Raises AdminError if the file's size or checksums are wrong."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +37,8 @@ class ShardEntry:
     server: str = ""
     replication_id: str = ""
     replication_offset: int = 0
+    indexes: list[list[str]] = field(default_factory=list)
+    """The FT.CREATE requests for the search indexes of a Redis server. Starling has its own in the file."""
 
 
 @dataclass
@@ -94,7 +96,11 @@ def _shard(fields: Any) -> ShardEntry:
         raise ValueError(f"{name!r} is not the name of a file in the backup's directory")
     slots = [(_number(first), _number(last)) for first, last in fields["slots"]]
     size = _number(fields["bytes"])
-    return ShardEntry(name, size, str(fields["sha256"]), slots, None if keys is None else _number(keys))
+    entry = ShardEntry(name, size, str(fields["sha256"]), slots, None if keys is None else _number(keys))
+    entry.indexes = [[*map(str, each)] for each in fields.get("indexes", ())]
+    if any(len(each) < 2 or each[0] != "FT.CREATE" for each in entry.indexes):
+        raise ValueError("an index is not an FT.CREATE request")
+    return entry
 
 
 def _number(value: object) -> int:

@@ -14,6 +14,7 @@ from itertools import islice
 from typing import TypeVar
 
 from starling.protocol.rdb.errors import quote_key
+from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
@@ -24,7 +25,7 @@ from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
 from starling.tools.admin.settings.state import USER, Entries, parse_values, read_shared
 from starling.tools.admin.settings.values import are_equal, title
-from starling.tools.backup import functions, shared_state
+from starling.tools.backup import functions, indexes, shared_state
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.backup.passes import Passes
@@ -179,7 +180,8 @@ class Restore:
                 f"the files have different versions of the function library '{name}'. "
                 "Pass --replace to let the last file win"
             )
-        if modules := sorted({name for file in self._inputs.files for name in file.rdb.skipped_modules}):
+        skipped = {name for file in self._inputs.files for name in file.rdb.skipped_modules}
+        if modules := sorted(skipped - {REDIS_MODULE_TYPE} if survey.indexes else skipped):
             say(f"warning: skipping module data that belongs to no key: {', '.join(modules)}")
         for file in self._inputs.files:
             if file.lacks_aof_increments:
@@ -241,6 +243,10 @@ class Restore:
         effect = ", overwriting keys of the same name" if held and self._options.replace else ""
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
 
+    def _create_indexes(self) -> None:
+        if count := indexes.create(self._target.primaries()[0], self._survey.indexes):
+            say(f"Created {counted(count, 'search index', 'search indexes')}.")
+
     def _save(self) -> None:
         """Has a cluster save now. Its next save point may come after the user has deleted the files."""
         for primary in self._target.primaries() if self._nodes.is_cluster else ():
@@ -266,6 +272,8 @@ class Restore:
             with self._stage("verifying") as stage:
                 found = passes.compare(stage)
             lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
+            if self._survey.indexes:
+                self._patiently(self._create_indexes)
             self._patiently(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
             after = self._patiently(partial(target.histories, with_spares=True))

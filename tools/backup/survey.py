@@ -12,6 +12,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.backup import values
 from starling.tools.backup.duplicates import Duplicates
 from starling.tools.backup.functions import Libraries, library_name
+from starling.tools.backup.indexes import Definitions
 from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.backup.large_key import LargeKey
 from starling.tools.backup.large_values import LARGE_BYTES, needs_pieces, piece_commands, stream_frame
@@ -45,6 +46,7 @@ class Survey:
         """The size of the longest string or element."""
         self.libraries: Libraries = {}
         self.ambiguous_libraries: set[str] = set()
+        self.indexes: Definitions = []
         self.unsupported = Findings()
         self.unfit = Findings()
         """The keys that Starling can read, but that this target cannot hold."""
@@ -66,6 +68,8 @@ class Survey:
         for file in self._inputs.files:
             file.rdb.relaxed = self._target.accepts_unknown_rdb
             file.check()
+            if not self._inputs.database:  # Indexes cover only database 0.
+                self.indexes += [each for each in file.definitions() if each not in self.indexes]
             before = self._number
             try:
                 self._read(file, stage)

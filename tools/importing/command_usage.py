@@ -31,7 +31,7 @@ def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_s
     refused, limited = [], []
     for name, entry in zip(names, described[1:], strict=True):
         text = f"{name.replace('|', ' ').upper()} ({counted(calls[name], 'call')})"
-        if entry is None or (gains_slots and name in _NEED_DATABASES):
+        if entry is None or (gains_slots and (name in _NEED_DATABASES or name.lower().startswith("ft."))):
             refused.append(text)
         elif gains_slots and (name == "exec" or b"movablekeys" in entry[2] or entry[3] != entry[4]):
             limited.append(text)

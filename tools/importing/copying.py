@@ -5,15 +5,17 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, closing
 from typing import NamedTuple
 
 from rich.filesize import decimal
 
 from starling.protocol.rdb.errors import quote_key
-from starling.tools.admin.client import AdminError, info, show
+from starling.protocol.search_definitions import REDIS_MODULE_TYPE
+from starling.tools.admin.client import AdminError, Client, info, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.nodes.preflight import DeniedError, denials, require_size
+from starling.tools.backup.indexes import read_from_redis
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.passes import Passes
 from starling.tools.backup.progress import Stage
@@ -21,6 +23,7 @@ from starling.tools.backup.snapshot import Position
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
 from starling.tools.importing.feed import Feed
+from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.routing import SELECT_ONE, StreamRouter
 from starling.tools.importing.source import SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
@@ -62,6 +65,7 @@ class Copy:
         forwards_functions: bool = False,
     ) -> None:
         self.feeds: dict[frozenset[int], Feed] = {}
+        self.indexes = IndexCopy()
         self._target, self._database = target, database
         self._blame, self._forwards_functions = blame, forwards_functions
 
@@ -101,9 +105,18 @@ class Copy:
                 "reference (docs/reference/import.md)"
             )
         self._check(survey, target)
-        if modules := sorted({name for file in inputs.files for name in file.rdb.skipped_modules}):
+        skipped = {name for file in inputs.files for name in file.rdb.skipped_modules}
+        for slots, feed in feeds.items():
+            if REDIS_MODULE_TYPE in skipped and self._decides_indexes(slots):
+                with self._blame(), closing(Client(feed.address, feed.access)) as client:
+                    survey.indexes = read_from_redis(client)
+        if modules := sorted(skipped - {REDIS_MODULE_TYPE}):
             say(f"Skipping module data that belongs to no key: {', '.join(modules)}.")
         return Snapshots(feeds, inputs, survey, target)
+
+    def _decides_indexes(self, slots: frozenset[int]) -> bool:
+        """All shards have the same search indexes, which cover only database 0."""
+        return 0 in slots and not self._database
 
     def _check(self, survey: Survey, target: FrozenTarget) -> None:
         for keys in (survey.unsupported, survey.unfit):
@@ -139,6 +152,8 @@ class Copy:
         for kind, keys in (("missing", found.missing), ("different", found.different)):
             if keys.count:
                 raise AdminError(f"verification found {counted(keys.count, 'key')} {kind} ({keys})")
+        if any(map(self._decides_indexes, feeds)):
+            self.indexes.replace(writers, survey.indexes)
         for feed in feeds.values():
             feed.snapshot_copied()
 
@@ -152,6 +167,7 @@ class Copy:
                 self._database,
                 is_sharded=self._target.is_sharded,
                 forwards_functions=self._forwards_functions,
+                indexes=self.indexes if self._decides_indexes(slots) else None,
             )
             while feed.offset < end.offset:
                 router.apply(feed.take(end))

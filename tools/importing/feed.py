@@ -43,7 +43,7 @@ class Feed:
         self.id, self.offset, self.snapshot_bytes = "", 0, 0
         self.error: Exception | None = None
         self.is_streaming = self.is_copied = False
-        self._access, self._locate, self._keeps_id = access, locate, keeps_id
+        self.access, self._locate, self._keeps_id = access, locate, keeps_id
         self._connection = SnapshotConnection(address, access)
         with temporary_space("the source's snapshot"):
             self._snapshot, self._spool = tempfile.TemporaryFile(), Spool()  # noqa: SIM115
@@ -122,7 +122,7 @@ class Feed:
         """A primary continues the stream only if its own history includes all that we have received."""
         while not self._is_closed.wait(_WAIT_S):
             self._connection.close()
-            self._connection = SnapshotConnection(locate(), self._access)
+            self._connection = SnapshotConnection(locate(), self.access)
             try:
                 self._connection.prepare(diskless=True, with_stream=True)
                 new_id = self._connection.resume(Position(self.id, self._received_offset), self._tick)

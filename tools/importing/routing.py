@@ -9,8 +9,10 @@ import starling.cluster.commands  # noqa: F401 - importing it registers all comm
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
+from starling.protocol.search_definitions import definition_change
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.units import first_few
+from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.writer import Writers
 
 _OF_A_RESHARD = (b"restore-asking", b"trimslots", b"cluster")
@@ -30,7 +32,10 @@ class ReshardError(AdminError):
 
 
 class StreamRouter:
-    """Applies the stream of the source shard that owns `slots`. `database`, if set, selects one database."""
+    """Applies the stream of the source shard that owns `slots`. `database`, if set, selects one database.
+
+    `indexes` is given for the one stream that decides the search indexes.
+    """
 
     def __init__(
         self,
@@ -40,7 +45,9 @@ class StreamRouter:
         *,
         is_sharded: bool,
         forwards_functions: bool,
+        indexes: IndexCopy | None = None,
     ) -> None:
+        self._indexes = indexes
         self._writers, self._slots, self._selected = writers, slots, database
         self._is_sharded, self._forwards_functions = is_sharded, forwards_functions
         self._needs_keys = is_sharded or len(slots) < SLOTS
@@ -53,12 +60,17 @@ class StreamRouter:
             if name == b"function":
                 if self._forwards_functions:
                     self._add(0, 0, argv)
+            elif b"ft." in name and (change := definition_change(argv)):
+                if self._indexes is not None:
+                    self._indexes.apply(self._writers, change)
             elif name in _OF_A_RESHARD and len(self._slots) < SLOTS:
                 raise ReshardError(f"its stream has {name.decode().upper()}")
             elif name == b"flushall" or (name == b"flushdb" and self._selected in (None, database)):
                 self._send()
                 is_one = name == b"flushdb" and self._selected is None
                 self._writers.clear(self._slots, database if is_one else None)
+                if self._indexes is not None and (name == b"flushall" or not database):
+                    self._indexes.replace(self._writers, [])
             elif name in (b"swapdb", b"move", b"copy") and (self._is_sharded or self._selected is not None):
                 self._between_databases(name, database, argv)
             else:

@@ -67,7 +67,7 @@ class Import:
         self._outages = Outages(source, timeout_s)
         target.is_source_open = lambda: not source.is_fenced
         self._settings = SettingsCopy(target.nodes.access, say, is_wanted=with_settings)
-        self._has_begun = self._has_ended = self._is_undone = False
+        self._has_begun = self._has_ended = self._is_undone = self._is_from_starling = False
 
     def outcome(self) -> str:
         """Describes the state after a failure, or returns "" if nothing was changed."""
@@ -118,6 +118,7 @@ class Import:
         old, shard = source.info(), self._shard()
         primary = nodes.client(shard.primary)
         new = info(primary)
+        self._is_from_starling = "starling_version" in old
         self._target.check_commands()
         if old["role"] != "master":
             if not self._replicates_target(old):
@@ -253,6 +254,8 @@ class Import:
         self._end(writers, proof)
         paused_ms = 1000 * (time.monotonic() - began_s)
         say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
+        if copy.indexes.names and not self._is_from_starling:
+            say("As a replica of the target, Redis loses its search indexes. Create them again to go back.")
 
     def _end(self, writers: Writers, proof: Proof) -> None:
         if any(writers.stages()):

@@ -215,6 +215,16 @@ class Writers(Sender):
         for some, wait in [(some, self._send(at, some)) for at, some in enumerate(batches) if some]:
             _check_replay(some, wait())
 
+    def attempt(self, request: list[bytes]) -> ServerError | None:
+        """Runs a command without keys that the import can do without, and returns any refusal."""
+        try:
+            [reply] = self._send(0, [(0, [request])])()
+        except ServerError as error:
+            if error.code != "NOPERM" and "cannot be imported" not in error.reply:
+                raise
+            return error
+        return reply if isinstance(reply, ServerError) else None
+
     def set_libraries(self, wanted: functions.Libraries) -> None:
         loads = [(b"FUNCTION", b"LOAD", code) for code in wanted.values()]
         batch: Batch = 0, [(b"FUNCTION", b"FLUSH"), *loads]
