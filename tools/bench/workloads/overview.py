@@ -49,6 +49,12 @@ _SUMMARIES = {
         ("CPU time of path commands", "json", r"json\.(?!memory|.*:whole:).*"),
         ("Memory", "json", r"json\.memory:.*"),
     ),
+    "Search, beside Redis with RediSearch": (
+        ("CPU time of queries", "search", r"search\.(tag|range|text|sorted|aggregate).*"),
+        ("CPU time of vector queries", "search", ".*-(knn|filtered).*"),
+        ("CPU time of indexing", "search", ".*(build|write):.*"),
+        ("Memory of indexes", "search", ".*memory:.*"),
+    ),
 }
 """The lines of each table: a title, a section, and a pattern for the IDs of the rows to sum up."""
 _REMARKS = {
@@ -96,6 +102,9 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
         "Memory per string or element, worst ratios": worst_first(select("shapes"))[:_LARGEST],
         "CPU time of JSON commands": select("json", _MAIN_JSON_ROWS),
         "Memory per JSON document": select("json", r"json\.memory:.*"),
+        "CPU time of Search requests": select("search", r"search\.(tag|range|text|sorted|write|.*knn.*):.*"),
+        "Indexes, per document": select("search", ".*(build|memory):.*"),
+        "Share of the ten nearest vectors found": select("search", ".*recall:.*"),
     }
     yield from (comparison(title, some, _subject) for title, some in tables.items())
     yield comparison("Latency during other work", select("waits", ".*:longest|wait:monitored:p99"))

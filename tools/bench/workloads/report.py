@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from statistics import geometric_mean
@@ -98,6 +99,7 @@ def _peer_headlines(results: Results) -> list[Headline]:
         found.append(_highest("growth-worst", "times the peers' growth, worst", excess, 2.0))
     found += _empty_headlines(results.get("empty", ()))
     found += _json_headlines(results.get("json", ()))
+    found += _search_headlines(results.get("search", ()))
     found += _instruction_headlines(results.get("instructions", ()))
     if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
         found.append(_highest("flat-worst", "growth, worst", growth, None))
@@ -155,6 +157,25 @@ def _json_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         large: ours[large] / ours[small] for small, large in pairs if ours.get(small) and large in ours
     }:
         yield _highest("json-growth-worst", "growth at ten times the size, worst", growth, 2.0)
+
+
+def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    for name, pattern, title, at_most in (
+        ("query", "(tag|range|text|sorted)[-:]", "CPU time, queries", 1.5),
+        ("write", "write", "CPU time, writes", 1.5),
+        ("memory", ".*memory", "memory", 1.0),
+        ("exact", "flat-knn", "CPU time, exact KNN", 1.0),
+        ("hnsw", "hnsw-knn:25k", "CPU time, HNSW", 1.0),
+        ("build", "hnsw-build", "CPU time, builds", 0.1),
+    ):
+        if costs := {
+            row: 1 / each for row, each in _ratios(rows).items() if re.match(f"search.{pattern}", row)
+        }:
+            yield _highest(f"search-{name}-worst", f"times the {title}", costs, at_most)
+    ours = _values(rows, STARLING.name)
+    yield from (Headline(row, row, each, 0.95) for row, each in ours.items() if "recall" in row)
+    if (scan := ours.get("search.hnsw-knn:250k")) and (exact := ours.get("search.flat-knn:250k")):
+        yield Headline("search-hnsw-share", "times the exact query's CPU time", scan / exact, at_most=0.2)
 
 
 def _instruction_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -266,9 +287,10 @@ def _remarks(results: Results) -> Iterator[str]:
         if row.value(STARLING.name) is None:
             reason = row.errors.get(STARLING.name, "its data could not be loaded")
             yield f"Not counted, because Starling failed: {row.id} ({reason})."
-    if (documents := results.get("json")) and not _ratios(documents):
-        yield f"To compare the JSON rows, set {MODULES_VARIABLE} to a redis-server that loads RedisJSON."
-        rows = [row for row in rows if row not in documents]
+    for name, module in (("JSON", "RedisJSON"), ("Search", "RediSearch")):
+        if (section := results.get(name.lower())) and not _ratios(section):
+            yield f"To compare the {name} rows, set {MODULES_VARIABLE} to a redis-server that loads {module}."
+            rows = [row for row in rows if row not in section]
     if alone := [row for row in _values(rows, STARLING.name) if not row.endswith(ERROR)]:
         yield f"Not counted, because no peer supports them: {', '.join(alone)}."
 

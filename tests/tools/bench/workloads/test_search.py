@@ -1,0 +1,43 @@
+"""Tests of the Search section: its rows, its targets and its tables."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.tools.bench.records import WORKLOADS, Record
+from starling.tools.bench.results import Plan, row_of
+from starling.tools.bench.servers import STARLING
+from starling.tools.bench.workloads import search
+from starling.tools.bench.workloads.overview import paragraphs
+from starling.tools.bench.workloads.peers import MODULES_VARIABLE
+from starling.tools.bench.workloads.report import headlines
+
+
+@pytest.mark.e2e
+def test_every_row_of_a_size_is_measured(monkeypatch) -> None:
+    monkeypatch.delenv(MODULES_VARIABLE, raising=False)
+    monkeypatch.setitem(search.SIZES, "25k", 100)
+    monkeypatch.setattr(search, "_PROBES", 5)
+    rows = {
+        row.id: row.value("Starling") for row in search.run_search(Plan([STARLING], 1, 0, 100, requests=2))
+    }
+    assert list(rows) == [row for row in search.search_ids() if row.endswith(":25k")]
+    assert rows["search.hnsw-recall:25k"] == 1
+
+
+def test_each_kind_of_row_has_its_own_target() -> None:
+    costs = {"tag:25k": 16, "hnsw-build:25k": 0.5, "flat-knn:250k": 8, "hnsw-knn:250k": 2}
+    rows = [row_of(f"search.{row}", " us", {"Starling": cost, "Redis": 10}) for row, cost in costs.items()]
+    assert {each.id: each.cells()[1:] for each in headlines({"search": rows})} == {
+        "search-query-worst": ("1.60", "<= 1.5", "missed"),
+        "search-exact-worst": ("0.80", "<= 1.0", ""),
+        "search-build-worst": ("0.05", "<= 0.1", ""),
+        "search-hnsw-share": ("0.25", "<= 0.2", "missed"),
+    }
+
+
+def test_the_page_has_the_main_rows_and_a_summary() -> None:
+    rows = [Record(WORKLOADS, "Search", row, "us", "1", "2", ratio="2") for row in search.search_ids()]
+    text = "\n".join(paragraphs(rows))
+    assert "| Exact KNN, with 25,000 documents | 1 µs | 2 µs | 2 |" in text
+    assert "| Memory of indexes | 6 |" in text
