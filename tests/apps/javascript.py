@@ -15,7 +15,7 @@ from tests.support.process import output_of
 PROGRAMS = Path(__file__).parent / "programs"
 NODE_PACKAGES = Path(sys.prefix) / "node"
 """Where npm installs the JavaScript programs' dependencies, once per virtual environment."""
-NEEDED = {"bullmq": "6", "ioredis": "6", "redis": "6", "redlock": "4"}
+NEEDED = {"bullmq": "6", "ioredis": "6", "redis": "6", "redis-om": "0.4", "redlock": "4"}
 
 
 def javascript_environment() -> dict[str, str]:

@@ -11,14 +11,13 @@ import subprocess
 import sys
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
-from importlib import metadata
-from pathlib import Path
 
 import pytest
 
 from starling.testing import Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from tests.apps.javascript import PROGRAMS, javascript_environment, run_javascript
+from tests.apps.packages import python_environment
 from tests.apps.snippets import snippet
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.peers import peer_program
@@ -63,24 +62,6 @@ LIBRARIES = {
 }
 
 
-def python_environment(packages):
-    """Returns the environment for a program that needs these exact versions. Unless the virtual environment
-    has them, they are installed into a folder of their own on first use.
-    """
-    with suppress(metadata.PackageNotFoundError):
-        if all(
-            metadata.version(name) == version for name, version in (each.split("==") for each in packages)
-        ):
-            return os.environ | {"PYTHONPATH": str(FOLDER)}
-    target = Path(sys.prefix) / "apps" / "_".join(packages)
-    if not target.exists():
-        partial = target.with_name(f"{target.name}.partial")
-        pip = sys.executable, "-m", "pip"
-        output_of(*pip, "install", "--upgrade", "--no-compile", "--target", partial, *packages)
-        partial.rename(target)
-    return os.environ | {"PYTHONPATH": f"{FOLDER}:{target}"}
-
-
 class Application(ExitStack):
     """A producer and a worker of one library, which run in `folder`."""
 
@@ -92,8 +73,7 @@ class Application(ExitStack):
         code = snippet(name, sharded=sharded)
         if self.library.packages:
             (folder / "snippet.py").write_text(code)
-            self._environment = python_environment(self.library.packages.split())
-            self._environment["PYTHONPATH"] += f":{folder}"
+            self._environment = python_environment(self.library.packages.split(), FOLDER, folder)
             self._producer_command = [sys.executable, FOLDER / f"{name}_jobs.py"]
             self._worker_command = worker and [sys.executable, "-m", *worker]
         else:
