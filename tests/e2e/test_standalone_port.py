@@ -112,9 +112,8 @@ def test_memory_is_bounded_with_many_clients_and_stalled_ones(start, tmp_path):
         never_reads, never_served = (stack.enter_context(dial(nodes.relay)) for _ in range(2))
         never_reads.sendall(b"CLIENT SETNAME stalled\r\n" + b"GET k\r\n" * 64)
         never_served.sendall(b"BLPOP list 0\r\n")
-        never_served.settimeout(0.5)
-        with pytest.raises(TimeoutError):
-            never_served.sendall(bytes(128 << 20))
+        for _ in range(64):  # The primary buffers the input of a blocked client, and the relay must not.
+            never_served.sendall(bytes(1 << 20))
         until("the replies", lambda: client.info("commandstats").get("cmdstat_get", {}).get("calls") == 64)
         (stalled,) = [each for each in client.client_list() if each["name"] == "stalled"]
         assert int(stalled["omem"]) > 32 << 20
