@@ -126,15 +126,12 @@ def crc_after(trailer: re.Match[bytes]) -> int:
     return crc32(trailer["crc"] + b"\r\n", checksum)
 
 
-def run_header(offset: int, database: int, *, is_primary: bool, claimed_offset: int) -> bytes:
+def run_header(offset: int, database: int, *, is_primary: bool) -> bytes:
     """Returns the lines that begin a run at `offset`. Only a primary's position includes its idle bytes.
 
-    The lines around `#RUN:` are for releases up to 1.2. They take `claimed_offset`, if any, as their
-    position, which later releases ignore for its leading zero. UNTRACKED keeps them from dropping the whole
-    run as one torn batch.
+    UNTRACKED keeps releases up to 1.2 from dropping the whole run as one torn batch.
     """
-    claim = b"#REPL:0%d\r\n" % claimed_offset if claimed_offset else b""
-    return b"%b#RUN:%d %d %d\r\n%b" % (claim, offset, database, is_primary, UNTRACKED)
+    return b"#RUN:%d %d %d\r\n%b" % (offset, database, is_primary, UNTRACKED)
 
 
 def delta_lines(delta: bytearray) -> bytes:

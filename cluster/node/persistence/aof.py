@@ -510,8 +510,6 @@ class AofWriter:
             and not self._skips_fsync()
             and now_ms - self._synced_ms >= SYNC_INTERVAL_MS
         ):
-            self.annotations.end_run()  # Its claim must not cover the writes that this fsync postpones.
-            self.flush()
             self._start_sync()
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
             # The replication offset can advance without any write, through PINGs. That part counts as

@@ -5,12 +5,14 @@ from starling.cluster.replication.formats cimport Formats
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.aof_delta cimport DeltaEncoder
-from starling.protocol.aof_primitives cimport add_number, add_short_trailer, add_trailer, clear, crc_from, has_at
+from starling.protocol.aof_primitives cimport (
+    add_instruction, add_number, add_short_trailer, add_trailer, clear, crc_from, has_at
+)
 from starling.protocol.reused_lists cimport drop_all
 
 cdef bytes _SELECT
 cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
-cdef long long _RUN_BYTES_MAX, _BATCHES_BEFORE_RUN
+cdef long long _BATCHES_BEFORE_RUN
 
 
 @cython.final
@@ -23,12 +25,12 @@ cdef class PositionAnnotations:
     cdef Formats _formats
     cdef bytearray _fields
     cdef str _position_id, _checkpoint_id
-    cdef object _backlog, _options, _ancestors, _link
+    cdef object _backlog, _ancestors, _link
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset
     cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
-    cdef long long _run_bytes, _run_end_offset, _database, _batches, _batches_at_tick
-    cdef bint _had_field_expiry, _is_primary
+    cdef long long _run_bytes, _database, _batches, _batches_at_tick
+    cdef bint _had_field_expiry, _is_primary, _is_in_cluster
 
     cdef long long _flaws(self) noexcept
     @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
@@ -51,9 +53,8 @@ cdef class PositionAnnotations:
     cdef inline bint _begins_with(self, bytes prefix) noexcept
     cdef inline bint _is_in_same_stream(self) except -1
     cdef inline bint _is_usual_batch(self) except -1
-    @cython.locals(delta=bytearray)
+    @cython.locals(pending=bytearray, delta=bytearray, size_bytes=cython.longlong)
     cdef inline int _append_short_trailer(self) except -1
-    cdef bytearray _begin_run(self, bytearray delta)
     cdef inline int _begin_batch(self) except -1
     @cython.locals(
         replication=Replication,

@@ -4,7 +4,7 @@
 replica has newer data. It comes after the writes that it covers, so it holds even in a truncated file.
 
 The trailer (protocol/aof_trailers.py) says more: the files up to here are exactly the data at that offset.
-It is left out whenever that may not be true. A short trailer stands for both annotations.
+It is left out whenever that may not be true. Outside a cluster, a short trailer stands for both annotations.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.aof_delta import DeltaEncoder
 from starling.protocol.aof_primitives import (
+    add_instruction,
     add_number,
     add_short_trailer,
     add_trailer,
@@ -29,8 +30,6 @@ _SELECT = b"*2\r\n$6\r\nSELECT"
 _CHECKPOINT_BYTES = 256 << 10
 _DELTA_BYTES_MAX = 32 << 10
 _INLINE_DELTA_BYTES_MAX = 200
-_RUN_BYTES_MAX = 32 << 10
-"""Limits the stream of a run, and so the error in the position that an earlier release reads from it."""
 _BATCHES_BEFORE_RUN = 4
 """Ending a run in a pause costs a write and an fsync, so occasional writes get full trailers."""
 
@@ -41,7 +40,7 @@ class PositionAnnotations:
     def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
-        self._backlog, self._options = backlog, server.options
+        self._backlog, self._is_in_cluster = backlog, server.options.cluster_enabled
         self._divergence, self._formats = server.replication.divergence, server.replication.formats
         self._delta, self._fields = DeltaEncoder(), bytearray()
         self.crc = 0
@@ -54,8 +53,8 @@ class PositionAnnotations:
         self._checkpoint_id = ""
         self._had_field_expiry = False
         self._link = FileLink()
-        self._run_bytes = self._run_end_offset = self._database = 0
-        """The size of the open run in the file, the offset that it may reach, and its database."""
+        self._run_bytes = self._database = 0
+        """The size of the open run in the file, and its database."""
         self._is_primary = False
         self._batches = self._batches_at_tick = 0
         """The number of batches since the last pause."""
@@ -121,7 +120,7 @@ class PositionAnnotations:
             self.append()
 
     def tick(self) -> None:
-        """Ends the run when writes pause, so that earlier releases find the exact position after a crash."""
+        """Ends the run when writes pause, so that earlier releases need no full sync after a crash."""
         if self._batches == self._batches_at_tick:
             self._batches = 0
             self.end_run()
@@ -231,7 +230,6 @@ class PositionAnnotations:
         replication = self._replication
         return (
             replication.unrecorded is not None
-            and replication.offset <= self._run_end_offset
             and self._is_primary == (replication.primary is None)
             and (self._is_primary or replication.written_offset == replication.data_offset)
             and self._is_exact()
@@ -255,31 +253,18 @@ class PositionAnnotations:
     def _append_short_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer
         pending, delta = aof_buffer.pending, self._delta.finish()
+        size_bytes = len(pending)
+        self.position_offset = replication.offset if self._is_primary else replication.data_offset
+        if self._is_in_cluster:
+            # Releases up to 1.2 skip short trailers, and need this to elect the newest copy after a crash.
+            add_number(pending, b"#REPL:", self.position_offset, b"\r\n")
         if not self._run_bytes:
-            delta = self._begin_run(delta)
+            pending += run_header(self._stream_offset, self._database, is_primary=self._is_primary)
+        if len(pending) > size_bytes:
+            add_instruction(delta, ord("s"), len(pending) - size_bytes)
         self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.taken_bytes, delta, self.crc)
         self._run_bytes += aof_buffer.taken_bytes + len(pending) - self._batch_at
-        self.position_offset = replication.offset if self._is_primary else replication.data_offset
         self._begin_batch()
-
-    def _begin_run(self, delta: bytearray) -> bytearray:
-        """Appends the header of a run, and returns a delta that skips it.
-
-        If an earlier release took the run's start as a crashed primary's position, a replica with fewer
-        writes could seem newer. So the primary claims the run's end. It must not if only its in-sync replicas
-        are sure to have every acknowledged write.
-        """
-        options = self._options
-        relies_on_replicas = options.cluster_write_acks and options.appendfsync != "always"
-        claims = self._is_primary and options.cluster_enabled and not relies_on_replicas
-        header = run_header(
-            self._stream_offset,
-            self._database,
-            is_primary=self._is_primary,
-            claimed_offset=self._run_end_offset if claims else 0,
-        )
-        self._aof_buffer.pending += header
-        return delta + b"s%d" % len(header)
 
     def _begin_batch(self) -> None:
         self._summed_at = self._batch_at = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
@@ -320,7 +305,7 @@ class PositionAnnotations:
         self._sum()
         self.crc = add_trailer(pending, self._fields, delta, self.crc)
         self._begin_batch()
-        self._run_bytes, self._run_end_offset = 0, offset + _RUN_BYTES_MAX
+        self._run_bytes = 0
         self._database, self._is_primary = replication.database, replication.primary is None
         if has_gap:
             self._backlog.clear()

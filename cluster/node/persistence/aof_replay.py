@@ -107,7 +107,7 @@ class AofReplay:
         if not text.isdigit():
             self._position = parse_position(text)
             self._offset = self._position.offset
-        elif text == b"0" or not text.startswith(b"0"):  # run_header() explains the leading zero.
+        else:
             self._offset = int(text)
 
     def _check(self, argv: list[bytes], start: int) -> None:

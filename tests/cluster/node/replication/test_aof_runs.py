@@ -8,11 +8,12 @@ from starling.protocol.aof import ANNOTATION_BYTES_MAX
 from starling.protocol.aof_trailers import TRAILER, parse_trailer, run_header
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.cli import main
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.test_aof_resync import Nodes, append_unsynced, edit, increments
-from tests.cluster.node.simulated import logged, start_all
+from tests.cluster.node.simulated import logged, standalone, start_all
 
 pytestmark = pytest.mark.slow
-LOOKALIKES = (b"\r\n#c41?abcde", run_header(7, 3, is_primary=True, claimed_offset=9)[:-2])
+LOOKALIKES = (b"\r\n#c41?abcde", run_header(7, 3, is_primary=True)[:-2])
 
 
 def aof(host):
@@ -31,15 +32,26 @@ def open_run(nodes, values=(b"v",) * 12):
     assert all(map(is_in_run, nodes.alive()))
 
 
-@pytest.mark.parametrize(("acks", "fsync"), [("0", "everysec"), ("1", "always")])
-def test_annotations_add_at_most_two_fifths_to_small_writes(acks, fsync):
-    nodes = Nodes(cluster_write_acks=acks, appendfsync=fsync)
-    before, client = [len(aof(host)) for host in nodes.hosts], nodes.client(nodes.primary.host)
+def pair(**settings):
+    """Starts a primary and its replica outside cluster mode."""
+    cluster, (primary, replica) = standalone(2, appendonly="yes", repl_diskless_sync_delay="0", **settings)
+    replica.call("REPLICAOF", primary.host, str(PORT))
+    cluster.run(2000)
+    primary.call("SET", "first", "write")
+    return cluster
+
+
+@pytest.mark.parametrize(("start", "ratio"), [(pair, 1.4), (Nodes, 1.8)])
+@pytest.mark.parametrize("fsync", ["everysec", "always"])
+def test_annotations_add_little_to_small_writes(start, ratio, fsync):
+    nodes = start(appendfsync=fsync)
+    primary = next(host for host in nodes.hosts if host.node.server.replication.primary is None)
+    before, client = [len(aof(host)) for host in nodes.hosts], nodes.client(primary.host)
     for number in range(1000):
         client.call("SET", f"key:{number:08}", "xxx")
     nodes.run(300)
     for host, size in zip(nodes.hosts, before, strict=True):
-        assert 41_000 < len(aof(host)) - size <= 1.4 * 41_000
+        assert 41_000 < len(aof(host)) - size <= ratio * 41_000
 
 
 def test_a_pause_ends_the_run_and_occasional_writes_begin_none():
@@ -91,14 +103,14 @@ def test_only_the_torn_batch_of_a_run_is_dropped(rest):
 
 
 def test_a_truncated_run_has_the_position_of_its_last_trailer():
-    nodes = Nodes(appendfsync="always")
-    host, offsets = nodes.primary, {}
+    (host, replica), offsets = pair(appendfsync="always").hosts, {}
     for _ in range(7):
         host.call("INCR", "n")
         offsets[len(aof(host))] = host.node.persistence.aof.synced_position().offset
     whole = aof(host)
-    nodes.stop("kill", *nodes.hosts)
-    for size in range(whole.rindex(b"#REPL:0"), len(whole), 5):
+    host.crash()
+    replica.crash()
+    for size in range(whole.rindex(b"#RUN:"), len(whole), 5):
         host.disk.contents[increments(host)[-1]] = whole[:size]
         host.start()
         expected = max(offset for end, offset in offsets.items() if end <= size)
@@ -127,12 +139,13 @@ def test_a_changed_run_needs_a_full_sync(change, tmp_path, capsys):
 
 
 @pytest.mark.parametrize(("acks", "fsync"), [("0", "no"), ("1", "always"), ("1", "no")])
-def test_only_a_primary_that_needs_no_replica_claims_the_end_of_its_run(acks, fsync):
+def test_earlier_releases_find_the_exact_position_in_a_run(acks, fsync):
     nodes = Nodes(cluster_write_acks=acks, appendfsync=fsync)
     open_run(nodes)
     for host in nodes.hosts:
-        claims = int(re.findall(rb"#REPL:(\d+)\r", aof(host))[-1]) > host.node.replication.position().offset
-        assert claims == (host is nodes.primary and (acks, fsync) != ("1", "no"))
+        replication = host.node.server.replication
+        offset = int(re.findall(rb"#REPL:(\d+)\r", aof(host))[-1])
+        assert replication.data_offset <= offset <= replication.offset
 
 
 def test_a_lookalike_before_the_last_fsync_does_not_hide_a_torn_batch():
