@@ -29,7 +29,7 @@ class Environment:
     near_limit_bytes: Callable[[], int]
     """Returns `maxmemory` while memory use is close to it, and otherwise 0."""
     internal_error: Callable[[bytes], object]
-    reply_limit_bytes: Callable[[], int]
+    maxmemory: Callable[[], int]
 
 
 class Catalog(KeyObserver):
@@ -39,8 +39,8 @@ class Catalog(KeyObserver):
         self._environment = environment
         self.indexes: dict[bytes, Index] = {}
         self.aliases: dict[bytes, Index] = {}
-        self.cursors = Cursors()
-        self.replies = ReplyMemory(environment.reply_limit_bytes)
+        self.replies = ReplyMemory(environment.maxmemory)
+        self.cursors = Cursors(self.replies)
         self._requests: dict[bytes, list[list[bytes]]] = {}
         self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
         """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
@@ -53,7 +53,7 @@ class Catalog(KeyObserver):
         return self.indexes.get(name) or self.aliases.get(name)
 
     def memory_bytes(self) -> int:
-        return self.cursors.memory_bytes + sum(index.memory_bytes() for index in self.indexes.values())
+        return self.replies.row_bytes + sum(index.memory_bytes() for index in self.indexes.values())
 
     # Definitions
 

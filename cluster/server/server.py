@@ -295,7 +295,7 @@ class Server:
                 in_background,
                 lambda: self.options.maxmemory if self.near_limit else 0,
                 self.internal_error,
-                lambda: allowance_bytes(self.options.maxmemory or 4 << 30),
+                lambda: self.options.maxmemory,
             )
         )
 

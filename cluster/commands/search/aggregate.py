@@ -40,10 +40,10 @@ def ft_aggregate(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply
 
     def work(snapshot: Snapshot) -> Steps[Reply]:
         cursors = server.search.cursors
-        with closing(Budget(cursors, server.options.maxmemory)) as budget:
+        with closing(Budget(server.search.replies)) as budget:
             result = yield from Pipeline(snapshot, request, budget, server.random).run(query)
             count = request.cursor_count or len(result.rows)
-            reply = yield from take_reply(result, count, ctx.session.protocol, encodes=encodes)
+            reply = yield from take_reply(result, count, ctx.session.protocol, budget, encodes=encodes)
         if request.cursor_count is None:
             return reply
         cursor = Cursor(index, result, count, request.max_idle_ms, ctx.clock.monotonic_ms())
@@ -97,9 +97,10 @@ def _find_cursor(ctx: Context, text: bytes, missing: str) -> tuple[int, Cursor]:
 def _read(ctx: Context, id_: int, cursor: Cursor) -> Steps[Reply]:
     from starling.cluster.search.aggregation.replies import take_reply
 
-    with ctx.server.search.cursors.reading(id_):
+    search, database, encodes = ctx.server.search, ctx.server.databases[0], ctx.encodes_replies
+    with search.cursors.reading(id_), closing(Budget(search.replies)) as budget:
         reply = yield from take_reply(
-            cursor.result, cursor.count, ctx.session.protocol, encodes=ctx.encodes_replies
+            cursor.result, cursor.count, ctx.session.protocol, budget, encodes=encodes, database=database
         )
     cursor.used_ms = ctx.clock.monotonic_ms()
     return [reply, id_ if cursor.result.rows else 0]

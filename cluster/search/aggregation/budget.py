@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-from starling.cluster.search.aggregation.cursors import Cursors
+from starling.cluster.search.reply_memory import ReplyMemory, refuse_if_large
 from starling.cluster.spec.errors import CommandError
 
-MAX_MEMORY_BYTES = 512 << 20
 MAX_EVALUATED_BYTES = 16 << 20
 BYTES_PER_WORK = 256
 _WORK_PER_STEP = 1000
 
 
 class Budget:
-    """A unit of `work` is about a microsecond. All aggregations and cursors share one memory limit, so that
-    many of them together cannot evict the data either.
-    """
+    """A unit of `work` is about a microsecond."""
 
-    def __init__(self, cursors: Cursors, maxmemory: int) -> None:
-        self._cursors = cursors
-        self._limit_bytes = min(MAX_MEMORY_BYTES, maxmemory // 4 or MAX_MEMORY_BYTES)
+    def __init__(self, memory: ReplyMemory) -> None:
+        self.memory = memory
+        self._limit_bytes = memory.limit_bytes()
         self._held_bytes = 0
         self.work = 0
 
@@ -38,16 +35,18 @@ class Budget:
 
     def hold(self, size_bytes: int) -> None:
         self._held_bytes += size_bytes
-        self._cursors.memory_bytes += size_bytes
-        if self._cursors.memory_bytes > self._limit_bytes:
+        self.memory.row_bytes += size_bytes
+        if self.memory.row_bytes > self._limit_bytes:
             raise CommandError(
                 f"Aggregations and cursors may use at most {self._limit_bytes} bytes of memory: "
                 "load fewer fields, narrow the query or delete cursors"
             )
+        if self.memory.row_bytes + self.memory.size_bytes > self._limit_bytes:
+            refuse_if_large(self._held_bytes)
 
     def free(self, size_bytes: int) -> None:
         self._held_bytes -= size_bytes
-        self._cursors.memory_bytes -= size_bytes
+        self.memory.row_bytes -= size_bytes
 
     def close(self) -> None:
         self.free(self._held_bytes)

@@ -1,7 +1,7 @@
 """The open cursors of a node.
 
 A cursor has its whole result from the start. So it holds no snapshot, and no write can make it skip or repeat
-a row, not even if the client deletes each batch of keys that it reads.
+the row of another key, not even if the client deletes each batch of keys that it reads.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING
 
+from starling.cluster.search.reply_memory import ReplyMemory
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
@@ -46,10 +47,9 @@ class Cursor:
 
 
 class Cursors:
-    def __init__(self) -> None:
+    def __init__(self, memory: ReplyMemory) -> None:
         self.open: dict[int, Cursor] = {}
-        self.memory_bytes = 0
-        """Includes the aggregations that are still running."""
+        self._memory = memory
 
     def add(self, cursor: Cursor, rng: Random) -> int:
         """Returns a random id, so that one from another node or from before a restart finds no cursor. It
@@ -61,14 +61,14 @@ class Cursors:
         while (id_ := rng.randrange(1, 1 << 46)) in self.open:
             pass
         self.open[id_] = cursor
-        self.memory_bytes += cursor.result.size_bytes
+        self._memory.row_bytes += cursor.result.size_bytes
         return id_
 
     def count(self, index: Index) -> int:
         return sum(cursor.index is index for cursor in self.open.values())
 
     def remove(self, id_: int) -> None:
-        self.memory_bytes -= self.open.pop(id_).result.size_bytes
+        self._memory.row_bytes -= self.open.pop(id_).result.size_bytes
 
     @contextmanager
     def reading(self, id_: int) -> Iterator[None]:
@@ -79,7 +79,7 @@ class Cursors:
             yield
             cursor.is_busy = False
         finally:
-            self.memory_bytes -= before_bytes - cursor.result.size_bytes
+            self._memory.row_bytes -= before_bytes - cursor.result.size_bytes
             if cursor.is_busy or cursor.index.is_dropped or not cursor.result.rows:
                 self.remove(id_)
 

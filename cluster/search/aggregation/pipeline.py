@@ -60,7 +60,7 @@ class Pipeline:
         self._implicit: set[bytes] = set()
         """The names that were read without a LOAD, and that a later LOAD reads again."""
         self._has_documents = True
-        self._has_loaded_all = False
+        self._has_loaded_all = self._is_sorted = False
 
     def run(self, query: bytes) -> Steps[Result]:
         """The result's total counts the matches, or the groups of the last GROUPBY."""
@@ -82,7 +82,9 @@ class Pipeline:
                     self._add_arrange(stage)
             if request.only_counts:  # The groups are counted before the first row comes out.
                 self._rows = iter(()) if self._has_documents else limit(self._rows, 1, 0)
-            result = yield from pack(self._rows, self._budget)
+            # As in Redis, a cursor skips deleted keys unless its rows were grouped or sorted.
+            skips = request.cursor_count is not None and self._has_documents and not self._is_sorted
+            result = yield from pack(self._rows, self._budget, snapshot.keys if skips else None)
         finally:
             self._rows = iter(())  # The generators refer to this object, and the cycle would keep their rows.
         result.total = self._total
@@ -146,6 +148,7 @@ class Pipeline:
         count = stage.count or _DEFAULT_SORTED_ROWS
         if stage.keys is not None:
             self._require((name for name, _ in stage.keys), "Property `{}` not loaded nor in schema")
+            self._is_sorted = True
             self._rows = sort(self._rows, stage.keys, stage.offset + count, self._budget)
         self._rows = limit(self._rows, stage.offset, count)
 

@@ -7,35 +7,40 @@ from __future__ import annotations
 
 import marshal
 from collections import deque
+from typing import Any
 
 from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.aggregation.cursors import Result
 from starling.cluster.search.aggregation.values import ID, Items, Rows, to_reply
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import MapReply, Reply, Status
 from starling.protocol.resp.writer import encoded
 
 MAX_ROWS = 1_000_000
 """In one reply. A cursor can have more."""
 _PACKED_BYTES = 48
+_ENCODED_BYTES = 112
 _BYTES_PER_STEP = 32_768
 _FIELDS, _VALUES = Status(b"extra_attributes"), Status(b"values")
 
 
-def pack(rows: Rows, budget: Budget) -> Steps[Result]:
+def pack(rows: Rows, budget: Budget, keys: list[bytes] | None) -> Steps[Result]:
+    """Each row ends with its document's key if `keys` is given, and otherwise with None."""
     result = Result(0, deque(), 0)
     for row in rows:
         if row is None:
             yield
             continue
-        row.pop(ID, None)
+        id_: Any = row.pop(ID, None)
         flat: list[Reply] = []
         for name, value in row.items():
             flat += (
                 name,
                 (yield from _list_reply(value, budget)) if isinstance(value, Items) else to_reply(value),
             )
+        flat.append(None if keys is None else keys[int(id_)])
         packed = marshal.dumps(flat, 2)  # Later versions store a repeated value once, which hides its size.
         budget.hold(size_bytes := _PACKED_BYTES + len(packed))
         budget.work += len(row) + size_bytes // BYTES_PER_WORK
@@ -53,23 +58,40 @@ def _list_reply(items: Items, budget: Budget) -> Steps[Reply]:
     return reply
 
 
-def take_reply(result: Result, count: int, protocol: int, *, encodes: bool) -> Steps[Reply]:
-    """Removes up to `count` rows from the result. With `encodes`, the steps also encode them."""
-    count = min(count, len(result.rows))
-    if count > MAX_ROWS:
+def take_reply(
+    result: Result,
+    count: int,
+    protocol: int,
+    budget: Budget,
+    *,
+    encodes: bool,
+    database: Keyspace | None = None,
+) -> Steps[Reply]:
+    """Removes up to `count` rows from the result, and skips those whose key is no longer in `database`. With
+    `encodes`, the steps also encode them. The reply takes over its rows' memory, so it is never refused.
+    """
+    if min(count, len(result.rows)) > MAX_ROWS:
         raise CommandError(f"A reply may have at most {MAX_ROWS} rows: use LIMIT or WITHCURSOR")
     rows: list[Reply] = []
-    step_bytes = 0
-    for _ in range(count):
+    step_bytes = reply_bytes = 0
+    while result.rows and len(rows) < count:
         packed = result.rows.popleft()
         result.size_bytes -= _PACKED_BYTES + len(packed)
         flat = marshal.loads(packed)
-        row = flat if protocol == 2 else {_FIELDS: MapReply(flat), _VALUES: []}
-        rows.append(encoded(row, protocol) if encodes else row)
+        key = flat.pop()
+        if key is None or database is None or _exists(database, key):
+            row = flat if protocol == 2 else {_FIELDS: MapReply(flat), _VALUES: []}
+            rows.append(encoded(row, protocol) if encodes else row)
+            reply_bytes += _ENCODED_BYTES + len(packed)
         step_bytes += _PACKED_BYTES + len(packed)
         if step_bytes > _BYTES_PER_STEP:
+            budget.free(step_bytes)
             step_bytes = 0
-            yield
+            budget.memory.size_bytes += reply_bytes
+            try:
+                yield
+            finally:
+                budget.memory.release(reply_bytes)
     if protocol == 2:
         return [result.total, *rows]
     return {
@@ -79,3 +101,9 @@ def take_reply(result: Result, count: int, protocol: int, *, encodes: bool) -> S
         Status(b"results"): rows,
         Status(b"warning"): [],
     }
+
+
+def _exists(database: Keyspace, key: bytes) -> bool:
+    """Unlike Keyspace.exists(), it does not delete an expired key, because steps must not write."""
+    entry = database.stored(key)
+    return entry is not None and not 0 < entry.expire_ms < database.clock.now_ms

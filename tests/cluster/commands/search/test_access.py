@@ -140,5 +140,5 @@ def test_unfinished_replies_are_limited_and_do_not_count_as_data(node):
     for _ in zip_longest(*node.jobs):
         peak_bytes = max(peak_bytes, node.server.search.replies.size_bytes)
         assert node.server.waiting_bytes() >= node.server.search.replies.size_bytes
-    assert 20 << 20 < peak_bytes <= 32 << 20 and not node.server.search.replies.size_bytes
+    assert 16 << 20 < peak_bytes <= 25 << 20 and not node.server.search.replies.size_bytes
     assert {each.take_pending().split()[0] for each in clients} == {b"*1201", b"-TRYAGAIN"}

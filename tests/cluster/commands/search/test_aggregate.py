@@ -22,8 +22,9 @@ def local():
     for n in reversed(range(COUNT)):
         local.call("HSET", f"d:{n:02}", "n", n, "t", "ab"[n % 2], "x", f"word{n}", "v", struct.pack("<f", n))
     yield local
-    cursors = local.server.search.cursors
-    assert cursors.memory_bytes == sum(each.result.size_bytes for each in cursors.open.values())
+    cursors, memory = local.server.search.cursors, local.server.search.replies
+    assert not memory.size_bytes
+    assert memory.row_bytes == sum(each.result.size_bytes for each in cursors.open.values())
 
 
 def aggregate(local, pipeline, query="*"):
@@ -167,7 +168,7 @@ def test_a_long_aggregation_yields_and_frees_its_memory_on_a_timeout(local):
     aggregate(local, "")
     jobs = pause_at_each_step(local)
     assert aggregate(local, f"FILTER @n{'+1' * 500} TIMEOUT 150") is LATER
-    assert max(local.server.search.cursors.memory_bytes for _ in jobs[0]) > 0
+    assert max(local.server.search.replies.row_bytes for _ in jobs[0]) > 0
     assert local.server.statistics.of(local.session.last_command).failed_calls == 1
 
 
@@ -189,6 +190,7 @@ def test_an_interrupted_read_deletes_the_cursor(local, monkeypatch):
     monkeypatch.setattr(replies, "_BYTES_PER_STEP", 1)
     cursor, other, jobs = open_cursor(local), local.connect(), pause_at_each_step(local)
     assert local.call("FT.CURSOR", "READ", "i", cursor, "COUNT", 9, session=other) is LATER
+    assert local.server.search.replies.size_bytes
     assert local.call("FT.CURSOR", "READ", "i", cursor) == b"Cursor not found"
     local.engine.close(other)
     list(jobs[0])
@@ -230,3 +232,12 @@ def test_a_cursor_needs_access_to_its_own_index(local):
     for action, name in itertools.product(("READ", "DEL"), ("i", "own")):
         assert local.call("FT.CURSOR", action, name, cursor, session=session).startswith(b"NOPERM")
     assert local.call("FT.CURSOR", "READ", "i", cursor)[0][1] == [b"n", b"1"]
+
+
+@pytest.mark.parametrize(("stage", "wanted"), [("", [b"3", b"4"]), ("SORTBY 1 @n", [b"1", b"2"])])
+def test_an_unsorted_cursor_skips_deleted_and_expired_keys(local, stage, wanted):
+    _, cursor = aggregate(local, f"LOAD 1 n {stage} WITHCURSOR COUNT 1")
+    local.call("DEL", "d:01")
+    local.call("PEXPIRE", "d:02", 1)
+    local.now_ms += 2
+    assert column(local.call("FT.CURSOR", "READ", "i", cursor, "COUNT", 2)[0], b"n") == wanted
