@@ -1,16 +1,21 @@
 cimport cython
 
+from starling.cluster.search.key_ids cimport KeyIds
+
 cdef Py_ssize_t _KEY_OVERHEAD_BYTES
 
 
 @cython.final
 cdef class Contents:
     cdef public object schema, text, digests, live, dead, free, hidden, failures
-    cdef readonly dict by_name, fields, missing, sort_texts, ids, rejected, field_failures
+    cdef readonly dict by_name, fields, missing, sort_texts, rejected, field_failures
     cdef readonly list indexed, structures, keys
+    cdef readonly KeyIds ids
+    cdef public object live_bytes, dead_bytes
+    cdef object _sizes
     cdef list _parsers, _adders, _missing_at
     cdef Py_ssize_t _key_bytes
 
     @cython.locals(at=Py_ssize_t, parsers=list, adders=list, prepared=list)
-    cpdef object add(self, bytes key, list values, object digest)
+    cpdef object add(self, bytes key, list values, object digest, object size_bytes)
     cpdef remove(self, bytes key)

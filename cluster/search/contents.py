@@ -13,15 +13,17 @@ from pyroaring import BitMap
 
 from starling.cluster.search.fields.base import FieldIndex, NotIndexable
 from starling.cluster.search.fields.sort_texts import SortTexts
+from starling.cluster.search.key_ids import KeyIds
 from starling.cluster.search.schema import Field, Schema
 from starling.cluster.search.steps import Steps
+from starling.cluster.store.values.storage import shrink_dict
 
 if TYPE_CHECKING:
     from starling.cluster.search.fields.text import TextIndex
 
 _STEP_IDS = 2048
-_KEY_OVERHEAD_BYTES = 72
-"""The header of a key's object, and the object of its id."""
+_KEY_OVERHEAD_BYTES = 40
+_SIZE_MAX = 0x7FFF_FFFF
 _MESSAGE_MAX = 256
 
 
@@ -74,7 +76,10 @@ class Contents:
             if field.name in self.missing
         ]
         self.keys: list[bytes] = []
-        self.ids: dict[bytes, int] = {}
+        self.ids = KeyIds(self.keys)
+        self._sizes = array("I")
+        self.live_bytes = self.dead_bytes = 0
+        """The sizes of the live and the dead documents, which decide when a sweep is due."""
         self.digests = array("Q")
         """By id, a hash of the indexed values. A write that leaves it the same keeps the id."""
         self.rejected: dict[bytes, int] = {}
@@ -92,7 +97,7 @@ class Contents:
         created: FieldIndex = _structure(field.kind)(field)
         return created
 
-    def add(self, key: bytes, values: list[Any], digest: int) -> int | None:
+    def add(self, key: bytes, values: list[Any], digest: int, size_bytes: int) -> int | None:
         """Indexes a key that has no id, from the values of `indexed`. Returns None if one does not fit."""
         if self.rejected:
             if self.rejected.get(key) == digest:
@@ -107,15 +112,18 @@ class Contents:
             self.failures.add(key, error)
             self.field_failures[self.indexed[len(prepared)].name].add(key, error)
             return None
+        size_bytes = min(size_bytes, _SIZE_MAX)
         if self.free:
             id_ = self.free.min()
             self.free.remove(id_)
-            self.keys[id_], self.digests[id_] = key, digest
+            self.keys[id_], self.digests[id_], self._sizes[id_] = key, digest, size_bytes
         else:
             id_ = len(self.keys)
             self.keys.append(key)
             self.digests.append(digest)
-        self.ids[key] = id_
+            self._sizes.append(size_bytes)
+        self.live_bytes += size_bytes
+        self.ids.add(id_)
         self.live.add(id_)
         self._key_bytes += len(key) + _KEY_OVERHEAD_BYTES
         adders = self._adders
@@ -128,12 +136,14 @@ class Contents:
         return id_
 
     def remove(self, key: bytes) -> None:
-        id_ = self.ids.pop(key, None)
+        id_ = self.ids.pop(key)
         if id_ is None:
             self.rejected.pop(key, None)
             return
         self.live.remove(id_)
         self.dead.add(id_)
+        self.live_bytes -= self._sizes[id_]
+        self.dead_bytes += self._sizes[id_]
         if self.hidden:
             self.hidden.discard(id_)
 
@@ -153,22 +163,22 @@ class Contents:
         used = self.live | self.dead
         end = used.max() + 1 if used else 0
         self.free.remove_range(end, len(keys))
-        del keys[end:], self.digests[end:]
-        if getsizeof(self.ids) > 256 * (len(self.ids) + 8):  # A dict does not shrink when items are deleted.
-            self.ids = dict(self.ids.items())
+        del keys[end:], self.digests[end:], self._sizes[end:]
+        self.ids.shrink()
+        shrink_dict(self.rejected)
 
     def free_all(self) -> Iterator[bool]:
         """Frees the memory in steps. No sweep may be under way."""
-        for table in (self.ids, self.rejected):
-            while table:
-                for _ in range(min(len(table), _STEP_IDS)):
-                    table.popitem()
-                yield True
+        while self.rejected:
+            for _ in range(min(len(self.rejected), _STEP_IDS)):
+                self.rejected.popitem()
+            yield True
+        self.ids = KeyIds(self.keys)
         ids, self.live, self.dead = self.live | self.dead, BitMap(), BitMap()
         for _ in self.sweep(ids):
             yield True
 
     def table_bytes(self) -> int:
-        """Estimates the memory apart from the fields."""
-        tables = sum(map(getsizeof, (self.keys, self.ids, self.digests, self.rejected)))
+        """Estimates the memory apart from the fields and `ids`."""
+        tables = sum(map(getsizeof, (self.keys, self._sizes, self.digests, self.rejected)))
         return tables + self._key_bytes + len(self.rejected) * _KEY_OVERHEAD_BYTES

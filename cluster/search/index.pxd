@@ -12,7 +12,6 @@ cdef Py_ssize_t STEP_BYTES, KEY_BYTES
 
 @cython.final
 cdef class Index:
-    cdef object _sizes, _live_bytes, _dead_bytes
     cdef readonly object schema, uses
     cdef readonly Contents contents
     cdef readonly bint is_dropped

@@ -8,7 +8,6 @@ leaves it out before its primary has deleted it.
 from __future__ import annotations
 
 import marshal
-from array import array
 from collections.abc import Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, Any
@@ -68,9 +67,6 @@ class Index:
         self._paths = JsonPaths(self._identifiers) if self.schema.is_json else None
         self._dirty: dict[bytes, None] = {}
         self._dirty_max = 1
-        self._sizes = array("Q")
-        """The bytes of each id's values, plus KEY_BYTES."""
-        self._live_bytes = self._dead_bytes = 0
         self._is_awaited = False
         self._cursor: int | None = 0 if len(self._database) else None
         """Where the scan of the database continues, or None if it has ended."""
@@ -104,7 +100,7 @@ class Index:
         fields = sum(each.memory_bytes() for each in self.contents.structures)
         return (
             fields
-            + 8 * len(self._sizes)
+            + self.contents.ids.memory_bytes()
             + self.contents.table_bytes()
             + sum(self._deadlines.allocations()[1:])
         )
@@ -190,7 +186,7 @@ class Index:
             budget -= self._update(dirty.popitem()[0])
         while budget > 0 and 0 < deadlines.next_ms() <= self._database.clock.now_ms:
             budget -= self._update(deadlines.member_at(deadlines.next_to_expire()))
-        self._dirty_max = min(DIRTY_MAX, 1 + len(self.contents.ids) // DIRTY_SHARE)
+        self._dirty_max = min(DIRTY_MAX, 1 + len(self.contents.live) // DIRTY_SHARE)
         self._collect(DEAD_MIN)
 
     def _update(self, key: bytes) -> int:
@@ -206,12 +202,7 @@ class Index:
             if id_ is None or contents.digests[id_] != digest:
                 if id_ is not None:
                     self._remove(key)
-                id_ = contents.add(key, values, digest)
-                if id_ is not None:
-                    while len(self._sizes) <= id_:
-                        self._sizes.append(0)
-                    self._sizes[id_] = KEY_BYTES + len(data)
-                    self._live_bytes += KEY_BYTES + len(data)
+                id_ = contents.add(key, values, digest, KEY_BYTES + len(data))
         except Exception as error:  # It must not fail the write of another key, least of all on a replica.
             if not isinstance(error, CommandError):
                 self._environment.internal_error(b"indexing")
@@ -229,11 +220,6 @@ class Index:
     def _remove(self, key: bytes) -> None:
         if self._held:
             self._keep(key)
-        id_ = self.contents.ids.get(key)
-        if id_ is not None and id_ < len(self._sizes):
-            size, self._sizes[id_] = self._sizes[id_], 0
-            self._live_bytes -= size
-            self._dead_bytes += size
         self.contents.remove(key)
 
     def _read(self, key: bytes) -> list[Any] | None:
@@ -283,10 +269,10 @@ class Index:
         if not dead:
             return 0
         if self._environment.near_limit_bytes():
-            enough = self._live_bytes // DEAD_SHARE_NEAR_LIMIT + 1
+            enough = self.contents.live_bytes // DEAD_SHARE_NEAR_LIMIT + 1
         else:
-            enough = self._live_bytes // DEAD_SHARE + dead_min * KEY_BYTES
-        size = max(self._dead_bytes, dead * KEY_BYTES)
+            enough = self.contents.live_bytes // DEAD_SHARE + dead_min * KEY_BYTES
+        size = max(self.contents.dead_bytes, dead * KEY_BYTES)
         return 0 if size < enough else min(dead, size * len(self._sweepable()) // dead // enough)
 
     def _collect(self, dead_min: int) -> None:
@@ -298,7 +284,7 @@ class Index:
                 next(sweep, False)
         elif due:
             ids = self._sweepable().copy()
-            self._dead_bytes -= self._dead_bytes * len(ids) // len(self.contents.dead)
+            self.contents.dead_bytes -= self.contents.dead_bytes * len(ids) // len(self.contents.dead)
             self.contents.dead -= ids
             self._sweep = self._sweeping(self.contents, ids)
             # Eviction works this queue off before it takes more keys.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from itertools import chain
-from sys import getsizeof
 from typing import TYPE_CHECKING, Any
 
 from starling.cluster.commands.search.access import (
@@ -82,9 +81,9 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         "num_terms": 0 if contents.text is None else len(contents.text.vocabulary.numbers),
         "inverted_sz_mb": sum(size for kind, size in sizes if kind != "VECTOR") / _MB,
         "vector_index_sz_mb": sum(size for kind, size in sizes if kind == "VECTOR") / _MB,
-        "doc_table_size_mb": (contents.table_bytes() - getsizeof(contents.ids)) / _MB,
+        "doc_table_size_mb": contents.table_bytes() / _MB,
         "sortable_values_size_mb": sum(each.memory_bytes() for each in contents.sort_texts.values()) / _MB,
-        "key_table_size_mb": getsizeof(contents.ids) / _MB,
+        "key_table_size_mb": contents.ids.memory_bytes() / _MB,
         "total_index_memory_sz_mb": index.memory_bytes() / _MB,
         "hash_indexing_failures": contents.failures.count,
         "indexing": int(index.is_building()),

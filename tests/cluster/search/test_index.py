@@ -62,14 +62,14 @@ def test_a_large_document_stays_in_one_piece(local):
 def test_the_cron_starts_the_indexing_of_dirty_keys(single):
     raw = single.connect()
     raw.send(b"FT.CREATE i SCHEMA t TAG\r\nHSET k t x\r\n", wait_ms=300)
-    assert list(single.node.server.search.find(b"i").contents.ids) == [b"k"]
+    assert list(single.node.server.search.find(b"i").contents.keys) == [b"k"]
 
 
 @pytest.mark.slow
 def test_writes_alone_keep_the_backlog_and_the_memory_bounded(local):
     index, sizes = create(local), []
     fill(local, 200)
-    assert len(index.contents.ids) >= 200 - DIRTY_MAX
+    assert len(index.contents.live) >= 200 - DIRTY_MAX
     for round_ in range(1, 25):
         fill(local, 200, 200 * round_)
         sizes.append(index.memory_bytes())
