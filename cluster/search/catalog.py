@@ -12,6 +12,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.cluster.store.observer import KeyObserver
+from starling.cluster.store.slot_tables import END_OF_TIME_MS
 from starling.cluster.store.table import Slot
 
 if TYPE_CHECKING:
@@ -44,7 +45,11 @@ class Catalog(KeyObserver):
         self._requests: dict[bytes, list[list[bytes]]] = {}
         self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
         """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
-        self._is_working = False
+        self._active: dict[Index, None] = {}
+        """The cron visits only these indexes, until `_idle_until_ms` or until memory gets short."""
+        self._idle_until_ms = END_OF_TIME_MS
+        self._bitmap_bytes: dict[Index, int] = {}
+        self._is_working = self._was_near_limit = False
 
     def __bool__(self) -> bool:
         return bool(self.indexes)
@@ -61,7 +66,7 @@ class Catalog(KeyObserver):
         """Adds an index with a new name. `args` are those that the schema was parsed from."""
         from starling.cluster.search.index import Index
 
-        index = self.indexes[schema.name] = Index(schema, self._environment)
+        index = self.indexes[schema.name] = Index(schema, self._environment, self._active)
         self._requests[schema.name] = [[b"FT.CREATE", schema.name, *args]]
         for prefix in dict.fromkeys(schema.prefixes):
             self._by_prefix.setdefault(len(prefix), {}).setdefault(prefix, []).append(index)
@@ -87,6 +92,8 @@ class Catalog(KeyObserver):
         if not self.indexes:
             self._environment.database.observe(None)
         index.drop()
+        del self._active[index]
+        self.native_bytes -= self._bitmap_bytes.pop(index, 0)
         self.cursors.expire(self._environment.database.clock.monotonic_ms())
 
     def clear(self) -> None:
@@ -151,13 +158,26 @@ class Catalog(KeyObserver):
 
     def tick(self) -> None:
         """The cron starts the indexing of dirty keys, so that no write has to set a timer."""
-        self.cursors.expire(self._environment.database.clock.monotonic_ms())
+        clock, is_near_limit = self._environment.database.clock, bool(self._environment.near_limit_bytes())
+        self.cursors.expire(clock.monotonic_ms())
+        if clock.now_ms >= self._idle_until_ms or (is_near_limit and not self._was_near_limit):
+            self._active.update(dict.fromkeys(self.indexes.values()))
+            self._idle_until_ms = END_OF_TIME_MS
+        self._was_near_limit = is_near_limit
         self._resume()
-        structures = [each for index in self.indexes.values() for each in index.contents.structures]
-        self.native_bytes = sum([each.bitmap_bytes() for each in structures])
+        visited = list(self._active)
+        self._active.clear()
+        for index in visited:
+            size_bytes = sum([each.bitmap_bytes() for each in index.contents.structures])
+            self.native_bytes += size_bytes - self._bitmap_bytes.get(index, 0)
+            self._bitmap_bytes[index] = size_bytes
+            if until_ms := index.idle_until_ms():
+                self._idle_until_ms = min(self._idle_until_ms, until_ms)
+            else:
+                self._active[index] = None
 
     def _busy(self) -> list[Index]:
-        return [index for index in self.indexes.values() if index.has_work()]
+        return [index for index in self._active if index.has_work()]
 
     def _work(self) -> Iterator[None]:
         try:

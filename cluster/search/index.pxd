@@ -20,7 +20,7 @@ cdef class Index:
     cdef JsonPaths _paths
     cdef FieldTable _deadlines
     cdef list _held, _identifiers, _scanned
-    cdef dict _dirty
+    cdef dict _dirty, _active
     cdef Py_ssize_t _dirty_max
     cdef bint _is_awaited
     cdef long long _expired_ms

@@ -54,7 +54,9 @@ DROPPED = "The index was dropped during the query"
 
 
 class Index:
-    def __init__(self, schema: Schema, environment: Environment) -> None:
+    def __init__(self, schema: Schema, environment: Environment, active: dict[Index, None]) -> None:
+        """The index adds itself to `active` when it changes."""
+        self._active = active
         self._environment, self._database = environment, environment.database
         self.is_dropped = False
         self.uses = 0
@@ -76,6 +78,7 @@ class Index:
         self._expired_ms = 0
         """The latest expiry time for which stored data was left out."""
         self._sweep: Iterator[bool] | None = None
+        self._active[self] = None
 
     def rebuild(self, schema: Schema) -> None:
         """Starts again from the keys, after the schema or the whole database has changed."""
@@ -145,12 +148,12 @@ class Index:
                 self._index_changes()
             if self._held:
                 self._keep(key)
-            dirty[key] = None
+            dirty[key] = self._active[self] = None
 
     def mark(self, key: bytes) -> None:
         """Like before_write(), but indexes no other key."""
         self._keep(key)
-        self._dirty[key] = None
+        self._dirty[key] = self._active[self] = None
 
     def _keep(self, key: bytes) -> None:
         if self._held and (id_ := self.contents.ids.get(key)) is not None:
@@ -158,6 +161,12 @@ class Index:
 
     def has_work(self) -> bool:
         return self._is_stale() or self.is_building() or (self._sweep is None and self._sweeps_due(1) > 0)
+
+    def idle_until_ms(self) -> int:
+        """Returns when there may next be work without a write or a shortage of memory, or 0 for any time."""
+        if self._held or self._sweep is not None or self.has_work():
+            return 0
+        return self._deadlines.next_ms() or END_OF_TIME_MS
 
     def work(self) -> None:
         """Does one step of background work."""
@@ -169,6 +178,7 @@ class Index:
         return bool(self._dirty) or 0 < self._deadlines.next_ms() <= now_ms or now_ms < self._expired_ms
 
     def _step(self) -> None:
+        self._active[self] = None
         if self._database.clock.now_ms < self._expired_ms:  # The clock went back, which revives keys.
             self._cursor = self._expired_ms = 0
         self._index_changes()

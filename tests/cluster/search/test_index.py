@@ -156,3 +156,16 @@ def test_old_versions_of_one_large_document_are_swept_among_many_small_ones(loca
         assert len(local.server.search.find(b"uneven").contents.dead) < 6
         while jobs:
             list(jobs.pop())
+
+
+def test_the_cron_leaves_an_index_alone_until_a_write_or_an_expiry(local, jobs):
+    index, catalog = create(local, "SCHEMA t NUMERIC"), local.server.search
+    for line, count in (("PING", 0), ("HSET k t 1", 1), ("PEXPIRE k 150", 1), ("PING", 1), ("PING", 0)):
+        local.call(*line.split())
+        catalog.tick()
+        while jobs:
+            list(jobs.pop())
+        catalog.tick()
+        assert not catalog._active
+        assert len(index.contents.live) == bool(catalog.native_bytes) == count
+        local.now_ms += 100
