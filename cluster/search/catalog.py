@@ -42,6 +42,8 @@ class Catalog(KeyObserver):
         self.aliases: dict[bytes, Index] = {}
         self.replies = ReplyMemory(environment.maxmemory)
         self.cursors = Cursors(self.replies)
+        self.postponed: list[Callable[[], None]] = []
+        """Each is called once, by the next tick or drop."""
         self._requests: dict[bytes, list[list[bytes]]] = {}
         self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
         """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
@@ -95,6 +97,7 @@ class Catalog(KeyObserver):
         del self._active[index]
         self.native_bytes -= self._bitmap_bytes.pop(index, 0)
         self.cursors.expire(self._environment.database.clock.monotonic_ms())
+        self._call_postponed()
 
     def clear(self) -> None:
         self.aliases = {}
@@ -164,6 +167,7 @@ class Catalog(KeyObserver):
             self._active.update(dict.fromkeys(self.indexes.values()))
             self._idle_until_ms = END_OF_TIME_MS
         self._was_near_limit = is_near_limit
+        self._call_postponed()
         self._resume()
         visited = list(self._active)
         self._active.clear()
@@ -175,6 +179,11 @@ class Catalog(KeyObserver):
                 self._idle_until_ms = min(self._idle_until_ms, until_ms)
             else:
                 self._active[index] = None
+
+    def _call_postponed(self) -> None:
+        calls, self.postponed = self.postponed, []
+        for call in calls:
+            call()
 
     def _busy(self) -> list[Index]:
         return [index for index in self._active if index.has_work()]

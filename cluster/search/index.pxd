@@ -19,6 +19,7 @@ cdef class Index:
     cdef Keyspace _database
     cdef JsonPaths _paths
     cdef FieldTable _deadlines
+    cdef readonly list deletions
     cdef list _held, _identifiers, _scanned
     cdef dict _dirty, _active
     cdef Py_ssize_t _dirty_max
@@ -31,6 +32,7 @@ cdef class Index:
     cdef _index_changes(self)
     @cython.locals(contents=Contents)
     cdef Py_ssize_t _update(self, bytes key) except -1
+    cdef _keep(self, bytes key)
     cdef _remove(self, bytes key)
     @cython.locals(deadlines=FieldTable, entry=KeyEntry, plain=Hash)
     cdef list _read(self, bytes key)

@@ -8,8 +8,8 @@ leaves it out before its primary has deleted it.
 from __future__ import annotations
 
 import marshal
-from collections.abc import Iterator
-from itertools import chain
+from collections.abc import Generator, Iterator
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 
 from pyroaring import BitMap
@@ -42,6 +42,7 @@ STEP_BYTES = 16384
 KEY_BYTES = 200
 """A step indexes about STEP_BYTES of values, and each key counts as KEY_BYTES more."""
 SCAN_KEYS = 256
+DELETED_KEYS = 64
 
 DEAD_SHARE = 4
 DEAD_SHARE_NEAR_LIMIT = 16
@@ -69,6 +70,8 @@ class Index:
         self._paths = JsonPaths(self._identifiers) if self.schema.is_json else None
         self._dirty: dict[bytes, None] = {}
         self._dirty_max = 1
+        self.deletions: list[BitMap] = []
+        """For each running deletion of the documents, the ids that it has yet to delete."""
         self._is_awaited = False
         self._cursor: int | None = 0 if len(self._database) else None
         """Where the scan of the database continues, or None if it has ended."""
@@ -139,6 +142,25 @@ class Index:
         self.uses += 1
         return Snapshot(self.contents, self._database, self._held)
 
+    def keys_to_delete(self) -> Generator[list[bytes], None, None]:
+        """Yields the documents' keys in batches, of which the first is empty. It leaves out each key that is
+        written, or whose slot is hidden, after the index has caught up.
+        """
+        for _ in self.catch_up():
+            yield []
+        ids, contents = self.snapshot().live.copy(), self.contents
+        self.deletions.append(ids)
+        try:
+            yield []
+            while ids:
+                if contents is not self.contents:
+                    raise CommandError("The index was dropped or altered before all documents were deleted")
+                batch = list(islice(ids, DELETED_KEYS))
+                ids.remove_range(0, batch[-1] + 1)
+                yield [contents.keys[id_] for id_ in batch]
+        finally:
+            self.deletions = [each for each in self.deletions if each is not ids]
+
     # Indexing
 
     def before_write(self, key: bytes) -> None:
@@ -146,8 +168,7 @@ class Index:
         if key not in dirty:
             if len(dirty) >= self._dirty_max or self._is_awaited:
                 self._index_changes()
-            if self._held:
-                self._keep(key)
+            self._keep(key)
             dirty[key] = self._active[self] = None
 
     def mark(self, key: bytes) -> None:
@@ -156,15 +177,19 @@ class Index:
         self._dirty[key] = self._active[self] = None
 
     def _keep(self, key: bytes) -> None:
-        if self._held and (id_ := self.contents.ids.get(key)) is not None:
-            keep_value(self._held, self._database, key, id_, self._environment.near_limit_bytes())
+        """Protects a key that is about to change from deletions, and its old value for queries."""
+        if (self._held or self.deletions) and (id_ := self.contents.ids.get(key)) is not None:
+            for ids in self.deletions:
+                ids.discard(id_)
+            if self._held:
+                keep_value(self._held, self._database, key, id_, self._environment.near_limit_bytes())
 
     def has_work(self) -> bool:
         return self._is_stale() or self.is_building() or (self._sweep is None and self._sweeps_due(1) > 0)
 
     def idle_until_ms(self) -> int:
         """Returns when there may next be work without a write or a shortage of memory, or 0 for any time."""
-        if self._held or self._sweep is not None or self.has_work():
+        if self._held or self.deletions or self._sweep is not None or self.has_work():
             return 0
         return self._deadlines.next_ms() or END_OF_TIME_MS
 
@@ -228,8 +253,7 @@ class Index:
         return KEY_BYTES + len(data)
 
     def _remove(self, key: bytes) -> None:
-        if self._held:
-            self._keep(key)
+        self._keep(key)
         self.contents.remove(key)
 
     def _read(self, key: bytes) -> list[Any] | None:
@@ -280,6 +304,8 @@ class Index:
             return 0
         if self._environment.near_limit_bytes():
             enough = self.contents.live_bytes // DEAD_SHARE_NEAR_LIMIT + 1
+        elif self.deletions:  # The whole index is about to be freed.
+            return 0
         else:
             enough = self.contents.live_bytes // DEAD_SHARE + dead_min * KEY_BYTES
         size = max(self.contents.dead_bytes, dead * KEY_BYTES)

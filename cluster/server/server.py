@@ -124,6 +124,9 @@ class Runner(Protocol):
         result of `waiter.timeout_reply()`.
         """
 
+    def propagate(self, database: int, argv: list[bytes]) -> None:
+        """Sends a write that is not part of a request to the replicas and the AOF."""
+
     def retry_soon(self) -> None:
         """Retries postponed requests in the next event loop iteration, for example after CLIENT UNPAUSE."""
 

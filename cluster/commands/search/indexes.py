@@ -16,9 +16,9 @@ from starling.cluster.commands.search.access import (
     refuse_shards,
     search_command,
 )
+from starling.cluster.commands.search.deletion import delete_documents
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.resp.types import OK, Reply
 
 if TYPE_CHECKING:
@@ -136,21 +136,21 @@ def _drop_option(ctx: Context, args: Sequence[bytes], known: bytes) -> bytes:
 
 
 def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
-    index, keys = find_index(ctx, name, b"Unknown Index name"), []
+    index = find_index(ctx, name, b"Unknown Index name")
     before_change(ctx, index.schema, drops=True, deletes=deletes)
-    if deletes:
-        if ctx.db.index:
-            raise CommandError("Cannot delete the documents of an index on db != 0")
-        snapshot = index.snapshot()
-        keys = [snapshot.keys[id_] for id_ in snapshot.live]
-    ctx.server.search.drop(index)
-    commands = [[b"FT._DROPINDEXIFX", index.schema.name, b"_FORCEKEEPDOCS"]]
-    for key in keys:
-        ctx.db.discard(key)
-        ctx.changed(key, b"del")
-        commands.append([b"DEL", key])
-        handle_signals()
-    return _changed(ctx, *commands)
+
+    def drop_definition() -> list[list[bytes]]:
+        ctx.server.search.drop(index)
+        ctx.server.dirty += 1
+        return [[b"FT._DROPINDEXIFX", index.schema.name, b"_FORCEKEEPDOCS"]]
+
+    if not deletes:
+        ctx.propagate_instead(drop_definition())
+        return OK
+    if ctx.db.index:
+        raise CommandError("Cannot delete the documents of an index on db != 0")
+    # The definition goes last, so that the command can be repeated after a crash or a failover.
+    return delete_documents(ctx, index, drop_definition)
 
 
 def _target(ctx: Context, name: bytes) -> Index:
