@@ -12,7 +12,7 @@ cdef Py_ssize_t STEP_BYTES, KEY_BYTES
 
 @cython.final
 cdef class Index:
-    cdef readonly object schema, uses
+    cdef readonly object schema, uses, indexing_ns, sweeps
     cdef readonly Contents contents
     cdef readonly bint is_dropped
     cdef object _environment, _cursor, _sweep

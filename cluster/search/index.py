@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import marshal
 from collections.abc import Generator, Iterator
+from dataclasses import dataclass
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 
@@ -54,13 +55,24 @@ Writes start one only after the size of DEAD_MIN small documents more.
 DROPPED = "The index was dropped during the query"
 
 
+@dataclass(slots=True)
+class Sweeps:
+    """The statistics of an index's finished sweeps."""
+
+    count: int = 0
+    freed_bytes: int = 0
+    total_ns: int = 0
+    last_ns: int = 0
+
+
 class Index:
     def __init__(self, schema: Schema, environment: Environment, active: dict[Index, None]) -> None:
         """The index adds itself to `active` when it changes."""
         self._active = active
         self._environment, self._database = environment, environment.database
         self.is_dropped = False
-        self.uses = 0
+        self.uses = self.indexing_ns = 0
+        self.sweeps = Sweeps()
         self._held: list[Snapshot] = []
         self._reset(Contents(schema))
 
@@ -207,6 +219,11 @@ class Index:
         if self._database.clock.now_ms < self._expired_ms:  # The clock went back, which revives keys.
             self._cursor = self._expired_ms = 0
         self._index_changes()
+        if self.is_building():
+            self._build()
+
+    def _build(self) -> None:
+        began_ns = self._database.clock.stopwatch_ns()
         if not self._scanned and self._cursor is not None:
             cursor, keys = self._database.scan(self._cursor, SCAN_KEYS)
             self._cursor = cursor or None
@@ -214,13 +231,16 @@ class Index:
         budget = STEP_BYTES
         while self._scanned and budget > 0:
             budget -= self._update(self._scanned.pop())
+        self.indexing_ns += self._database.clock.stopwatch_ns() - began_ns
 
     def _index_changes(self) -> None:
         budget, dirty, deadlines = STEP_BYTES, self._dirty, self._deadlines
+        began_ns = self._database.clock.stopwatch_ns()
         while dirty and budget > 0:
             budget -= self._update(dirty.popitem()[0])
         while budget > 0 and 0 < deadlines.next_ms() <= self._database.clock.now_ms:
             budget -= self._update(deadlines.member_at(deadlines.next_to_expire()))
+        self.indexing_ns += self._database.clock.stopwatch_ns() - began_ns
         self._dirty_max = min(DIRTY_MAX, 1 + len(self.contents.live) // DIRTY_SHARE)
         self._collect(DEAD_MIN)
 
@@ -327,9 +347,17 @@ class Index:
             self._environment.lazy_free.add_steps(self._sweep)
 
     def _sweeping(self, contents: Contents, ids: BitMap) -> Iterator[bool]:
+        clock, sweeps, spent_ns = self._database.clock, self.sweeps, 0
+        before_bytes, began_ns = self.memory_bytes(), clock.stopwatch_ns()
         try:
             for _ in contents.sweep(ids):
+                spent_ns += clock.stopwatch_ns() - began_ns
                 yield True
+                began_ns = clock.stopwatch_ns()
+            sweeps.count += 1
+            sweeps.freed_bytes += max(0, before_bytes - self.memory_bytes())
+            sweeps.last_ns = spent_ns + clock.stopwatch_ns() - began_ns
+            sweeps.total_ns += sweeps.last_ns
         finally:
             if contents is self.contents:
                 self._sweep = None

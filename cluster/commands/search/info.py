@@ -19,7 +19,7 @@ from starling.protocol.resp.types import DoubleText, MapReply, Reply, SetReply, 
 
 if TYPE_CHECKING:
     from starling.cluster.search.contents import Failures
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.index import Index, Sweeps
     from starling.cluster.search.schema import Field, Schema
     from starling.cluster.search.steps import Steps
 
@@ -71,6 +71,8 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         raise CommandError(_UNKNOWN)
     schema, contents = index.schema, index.contents
     sizes = [(field.kind, contents.fields[field.name].memory_bytes()) for field in schema.fields]
+    word_bytes = 0 if contents.text is None else contents.text.vocabulary.memory_bytes()
+    corpus_bytes = 0 if contents.text is None else contents.text.corpus.memory_bytes()
     items = {
         "index_name": schema.name,
         "index_options": [_simple(flag) for flag in sorted(schema.flags)],
@@ -79,16 +81,23 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         "num_docs": len(contents.live) - len(contents.hidden),
         "max_doc_id": len(contents.keys),
         "num_terms": 0 if contents.text is None else len(contents.text.vocabulary.numbers),
-        "inverted_sz_mb": sum(size for kind, size in sizes if kind != "VECTOR") / _MB,
+        "inverted_sz_mb": (sum(size for kind, size in sizes if kind != "VECTOR") - corpus_bytes) / _MB,
         "vector_index_sz_mb": sum(size for kind, size in sizes if kind == "VECTOR") / _MB,
+        "offset_vectors_sz_mb": (corpus_bytes - word_bytes) / _MB,
         "doc_table_size_mb": contents.table_bytes() / _MB,
         "sortable_values_size_mb": sum(each.memory_bytes() for each in contents.sort_texts.values()) / _MB,
         "key_table_size_mb": contents.ids.memory_bytes() / _MB,
+        "tag_overhead_sz_mb": 0.0,  # Tags are stored only with their postings.
+        "text_overhead_sz_mb": word_bytes / _MB,
         "total_index_memory_sz_mb": index.memory_bytes() / _MB,
+        "geoshapes_sz_mb": 0.0,
         "hash_indexing_failures": contents.failures.count,
+        "total_indexing_time": index.indexing_ns / 1e6,
         "indexing": int(index.is_building()),
         "percent_indexed": index.progress(),
         "number_of_uses": index.uses,
+        "cleaning": int(bool(index.deletions)),
+        "gc_stats": _gc_stats(index.sweeps),
         "cursor_stats": _cursor_stats(ctx.server.search.cursors, index),
     }
     if schema.stopwords is not None:
@@ -98,6 +107,17 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         _map(_names(field) | {"Index Errors": _errors(contents.field_failures[field.name])})
         for field in schema.fields
     ]
+    return _map(items)
+
+
+def _gc_stats(sweeps: Sweeps) -> Reply:
+    items = {
+        "bytes_collected": float(sweeps.freed_bytes),
+        "total_ms_run": float(sweeps.total_ns // 1_000_000),
+        "total_cycles": float(sweeps.count),
+        "average_cycle_time_ms": sweeps.total_ns / 1e6 / max(1, sweeps.count),
+        "last_run_time_ms": float(sweeps.last_ns // 1_000_000),
+    }
     return _map(items)
 
 

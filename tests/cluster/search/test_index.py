@@ -169,3 +169,18 @@ def test_the_cron_leaves_an_index_alone_until_a_write_or_an_expiry(local, jobs):
         assert not catalog._active
         assert len(index.contents.live) == bool(catalog.native_bytes) == count
         local.now_ms += 100
+
+
+def test_ft_info_adds_up_the_sizes_and_counts_the_sweeps(local, jobs):
+    create(local, "SCHEMA t TEXT SORTABLE")
+    fill(local, 50)
+    local.call("DEL", *range(40))
+    local.server.search.tick()
+    while jobs:
+        list(jobs.pop())
+    reply = local.call("FT.INFO", "i")
+    info = dict(zip(reply[::2], reply[1::2], strict=True))
+    total = float(info.pop(b"total_index_memory_sz_mb"))
+    sizes = [float(size) for name, size in info.items() if name.endswith(b"_mb")]
+    assert min(sizes) >= 0 and sum(sizes) == pytest.approx(total, abs=0.001)
+    assert float(info[b"gc_stats"][1]) > 0 and float(info[b"gc_stats"][5]) == 1
