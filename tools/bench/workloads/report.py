@@ -292,7 +292,7 @@ def _remarks(results: Results) -> Iterator[str]:
             yield f"To compare the {name} rows, set {MODULES_VARIABLE} to a redis-server that loads {module}."
             rows = [row for row in rows if row not in section]
     if alone := [row for row in _values(rows, STARLING.name) if not row.endswith(ERROR)]:
-        yield f"Not counted, because no peer supports them: {', '.join(alone)}."
+        yield f"Not counted, because no peer ran them: {', '.join(alone)}."
 
 
 def summary(results: Results, servers: Sequence[str]) -> Iterator[str]:

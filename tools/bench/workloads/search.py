@@ -59,6 +59,10 @@ _PROBES = 200
 _EFFORTS = [0, *(round(10 * 1.25**power) for power in range(1, 22))]
 """The values of EF_RUNTIME to try, up to about 1,000. The first stands for the default."""
 _BUILD_TIMEOUT_S = 3600
+_MAX_PEER_GRAPH = 25_000
+"""Redis needs minutes for a larger HNSW graph, so it builds one only if --rows asks for it."""
+_SETTLE_S = 1.5
+"""Starling returns free pages to the system after up to a second."""
 _CATCH_UP = request("FT.SEARCH idx @category:{none} LIMIT 0 0")
 """Starling indexes a write in the background, but before the next query."""
 
@@ -80,7 +84,9 @@ def run_search(plan: Plan) -> Rows:
     for size in (size for size in SIZES if plan.rows or SIZES[size] <= plan.keys):
         for names, measure in groups:
             if any(plan.selects(f"search.{name}:{size}") for name in names):
-                with closing(fresh_targets(programs, 1, standalone=True)) as started:
+                has_peer = plan.rows or measure is not _hnsw or SIZES[size] <= _MAX_PEER_GRAPH
+                measured = [each for each in programs if has_peer or each.is_starling]
+                with closing(fresh_targets(measured, 1, standalone=True)) as started:
                     yield from (
                         row for row in measure(_Run(plan, size, next(started))) if plan.selects(row.id)
                     )
@@ -107,15 +113,20 @@ class _Run:
             target.send(list(pipelines([[create, *map(document, range(50)), _CATCH_UP]])))
             target.client.call("FT.DROPINDEX", "idx")
         send_to_all(self.targets, pipelines([document(number)] for number in range(self.documents)))
-        spent_us, grown = {}, {}
+        spent_us, before = {}, self._settled_bytes()
         for target in self.targets:
-            before_s, before_bytes = cpu_s(target.client), target.resident_bytes()
+            before_s = cpu_s(target.client)
             target.client.call(*create)
             _wait_for_index(target, self.documents)
             spent_us[target.name] = (cpu_s(target.client) - before_s) * 1e6 / self.documents
-            grown[target.name] = max(target.resident_bytes() - before_bytes, 1) / self.documents
+        after = self._settled_bytes()
+        grown = {name: max(after[name] - before[name], 1) / self.documents for name in after}
         yield self.row(f"{prefix}build", cpu.UNIT, spent_us)
         yield self.row(f"{prefix}memory", shapes.UNIT, grown)
+
+    def _settled_bytes(self) -> dict[str, int]:
+        time.sleep(_SETTLE_S)
+        return {target.name: target.resident_bytes() for target in self.targets}
 
     def timed(self, name: str, sources: _Source | dict[str, _Source], uses: int = 0) -> Rows:
         """Yields the CPU time per request, if the row is selected. Each server can have its own requests."""
@@ -135,7 +146,7 @@ class _Run:
             play(2)  # A first query may import modules or fill caches.
             fitting = int(self._plan.seconds * 1e6 / max(1.0, *play(PIPELINE).values()))
             rounds = [
-                play(self._plan.requests or max(uses, fitting, 4 * PIPELINE))
+                play(self._plan.requests or max(uses, 4 * fitting, PIPELINE))
                 for _ in range(self._plan.rounds)
             ]
         yield self.row(name, cpu.UNIT, *rounds)

@@ -71,7 +71,7 @@ def test_summary_lists_the_worst_rows_and_those_that_were_not_counted() -> None:
     lines = list(summary({"commands": rows}, SERVERS[:3]))
     assert [line.split()[0] for line in lines[:3]] == ["Slowest", "c20", "c19"]
     assert "Starling failed: broken" in lines[-2]
-    assert lines[-1].endswith("no peer supports them: new.")
+    assert lines[-1].endswith("no peer ran them: new.")
 
 
 def test_a_name_selects_its_forms_but_no_longer_names() -> None:

@@ -18,11 +18,28 @@ def test_every_row_of_a_size_is_measured(monkeypatch) -> None:
     monkeypatch.delenv(MODULES_VARIABLE, raising=False)
     monkeypatch.setitem(search.SIZES, "25k", 100)
     monkeypatch.setattr(search, "_PROBES", 5)
+    monkeypatch.setattr(search, "_SETTLE_S", 0)
     rows = {
         row.id: row.value("Starling") for row in search.run_search(Plan([STARLING], 1, 0, 100, requests=2))
     }
     assert list(rows) == [row for row in search.search_ids() if row.endswith(":25k")]
     assert rows["search.hnsw-recall:25k"] == 1
+
+
+@pytest.mark.parametrize(("rows", "servers"), [((), [2, 2, 2, 2, 2, 1]), (["search.hnsw-knn:250k"], [2])])
+def test_the_peer_builds_the_large_graph_only_on_request(monkeypatch, rows, servers) -> None:
+    started = []
+
+    def fresh_targets(programs, *_, **__):
+        started.append(len(programs))
+        yield []
+
+    monkeypatch.setenv(MODULES_VARIABLE, "true")
+    monkeypatch.setattr(search, "fresh_targets", fresh_targets)
+    for name in ("_fields", "_flat", "_hnsw"):
+        monkeypatch.setattr(search, name, lambda _: [])
+    list(search.run_search(Plan([STARLING], 1, 0, 250_000, rows=rows)))
+    assert started == servers
 
 
 def test_each_kind_of_row_has_its_own_target() -> None:
