@@ -141,11 +141,11 @@ check-release: $(STAMP)
 	$(BIN)/python -m pytest --check-records=build/release tests tests/containers
 
 # Builds the compiled modules with AddressSanitizer and UndefinedBehaviorSanitizer into build/sanitized/, and runs
-# the tests of data types, RESTORE and scripting on them. Needs Linux and GCC.
+# the tests of data types, vectors, RESTORE and scripting on them. Needs Linux and GCC.
 # Python is not instrumented, so the runtime is preloaded, with libstdc++ for greenlet's C++ exceptions. Every
 # allocation goes through malloc(), so two tests that measure memory are left out.
 SANITIZED_TESTS := tests/protocol tests/cluster/store tests/cluster/commands tests/cluster/scripting \
-    tests/propagation/test_defrag.py tests/cluster/node/os/test_slabs.py \
+    tests/cluster/search/vectors tests/propagation/test_defrag.py tests/cluster/node/os/test_slabs.py \
     $(addprefix tests/parity/test_,payloads.py scripting.py generated_scripts.py lua_libraries.py) \
     --deselect tests/cluster/store/test_footprint.py::test_the_estimate_matches_what_python_allocates \
     --deselect tests/parity/test_scripting.py::test_scripts_refused_by_server_state
@@ -163,7 +163,7 @@ test-sanitizers: sanitized
 # Cross-compiles for ARM64, and runs the tests of encodings, data types and numbers under qemu-user. The second run
 # adds the slab allocator and a real node, with the 64 kB pages that some ARM64 kernels use.
 ARM64_PYTEST := $(BIN)/python -m tests.containers.arm64 -m pytest --timeout=1800
-ARM64_TESTS := -m "not slow" tests/protocol tests/cluster/store tests/cluster/scripting \
+ARM64_TESTS := -m "not slow" tests/protocol tests/cluster/store tests/cluster/scripting tests/cluster/search/vectors \
     $(addprefix tests/cluster/commands/,geo test_float_sums.py test_long_doubles.py test_tokens.py)
 test-arm: $(STAMP)
 	$(ARM64_PYTEST) -n $(call workers,2) $(ARM64_TESTS)
