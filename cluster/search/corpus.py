@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from pyroaring import BitMap
 
+from starling.cluster.search.bitmaps import bitmap_of, united
 from starling.cluster.search.occurrences import GAP, Part, Reader, Section
 from starling.cluster.search.steps import Steps
 from starling.cluster.search.terms import Terms
@@ -16,7 +17,7 @@ from starling.cluster.store.values.signals import handle_signals
 
 _IDS_PER_STEP = 2000
 _SEQUENCE_BYTES = 41
-_ID_BYTES = 26
+_ID_BYTES = 17
 
 
 class Corpus:
@@ -30,7 +31,7 @@ class Corpus:
         self._sequence_bytes = 0
         self._lengths: list[int] = []
         self._top_frequencies: list[int] = []
-        """By id, or 0 until a query needs it."""
+        """By id. One is 0 or absent until a query needs it."""
         self._counted = BitMap()
         self._counted_length = 0
 
@@ -43,41 +44,39 @@ class Corpus:
         while len(self._sequences) <= id_:
             self._sequences.append(b"")
             self._lengths.append(0)
-            self._top_frequencies.append(0)
         section, terms, before = self._sections[field], self._terms[field], self._sequences[id_]
-        sequence, mark = bytearray(before), field
+        sequence, mark, count = bytearray(before), field, 0
         for string in strings:
-            sequence += mark.to_bytes(4, "little")
+            _append(sequence, mark)
             mark, start = GAP, 0
             while True:
                 handle_signals()
                 end = piece_end(string, start)
                 words = [b""] if keeps_empty and not string else words_of(string[start:end])
-                sequence += self._add_words(terms, id_, words)
+                count += self._add_words(terms, id_, words, sequence)
                 if end >= len(string):
                     break
                 start = end
         added = len(sequence) - len(before)
         self._sequences[id_] = bytes(sequence)
         self._sequence_bytes += added if before else added + _SEQUENCE_BYTES
-        length = (added // 4 - len(strings)) * section.weight
+        length = count * section.weight
         self._lengths[id_] += length
         self._counted.add(id_)
         self._counted_length += length
 
-    def _add_words(self, terms: Terms, id_: int, words: list[bytes]) -> bytearray:
-        """Returns their part of the sequence."""
-        numbers, sequence, at = self.vocabulary.numbers, bytearray(4 * len(words)), 0
+    def _add_words(self, terms: Terms, id_: int, words: list[bytes], sequence: bytearray) -> int:
+        """Returns how many of them are not stopwords."""
+        numbers, count = self.vocabulary.numbers, 0
         for word in words:
             known = numbers.get(word)
             if known is None and word in self._stopwords:
                 continue
             number = self.vocabulary.add(word) if known is None else known
             terms.add(word, id_)
-            sequence[at], sequence[at + 1] = number & 0xFF, number >> 8 & 0xFF
-            sequence[at + 2], sequence[at + 3] = number >> 16 & 0xFF, number >> 24
-            at += 4
-        return sequence[:at]
+            _append(sequence, number)
+            count += 1
+        return count
 
     def sweep(self, dead: BitMap) -> Steps[None]:
         all_ids = dead.to_array()
@@ -89,7 +88,9 @@ class Corpus:
                 if id_ < len(self._sequences) and self._sequences[id_]:
                     self._sequence_bytes -= len(self._sequences[id_]) + _SEQUENCE_BYTES
                     self._sequences[id_] = b""
-                    self._lengths[id_] = self._top_frequencies[id_] = 0
+                    self._lengths[id_] = 0
+                if id_ < len(self._top_frequencies):
+                    self._top_frequencies[id_] = 0
             yield
 
     def release_word(self, word: bytes) -> None:
@@ -97,21 +98,20 @@ class Corpus:
             self.vocabulary.remove(word)
 
     def memory_bytes(self) -> int:
-        return self.vocabulary.memory_bytes() + self._sequence_bytes + _ID_BYTES * len(self._sequences)
+        by_id = _ID_BYTES * len(self._sequences) + 8 * len(self._top_frequencies)
+        return self.vocabulary.memory_bytes() + self._sequence_bytes + by_id
 
     def postings(self, words: tuple[bytes, ...], fields: tuple[bytes, ...] | None, is_stem: bool) -> BitMap:
         """Like Terms.postings(), for any of the words in these fields, or in all."""
-        found = None
+        found = []
         for number, section in self._sections.items():
             if (fields is None or section.name in fields) and (section.is_stemmed or not is_stem):
                 terms = self._terms[number]
-                for word in words:
-                    if word in terms:
-                        found = terms.postings(word) if found is None else found | terms.postings(word)
-        return BitMap() if found is None else found
+                found += [terms.postings(word) for word in words if word in terms]
+        return united(found)
 
     def reader(self) -> Reader:
-        return Reader(self._sequences, self._sections)
+        return Reader(self._sequences, self._lengths, self._sections)
 
     def watch(self, reader: Reader, words: tuple[bytes, ...], part: Part) -> None:
         for word in words:
@@ -127,7 +127,7 @@ class Corpus:
         counted = self._counted
         if counted != live:
             self._counted_length += self._length_of(live - counted) - self._length_of(counted - live)
-            self._counted = live.copy()
+            self._counted = bitmap_of(live)
         return self._counted_length
 
     def _length_of(self, ids: BitMap) -> int:
@@ -138,6 +138,17 @@ class Corpus:
 
     def top_frequency(self, id_: int, reader: Reader) -> int:
         """Only TFIDF needs this, so writes do not compute it. The document must have words."""
+        if id_ >= len(self._top_frequencies):
+            self._top_frequencies += [0] * (id_ + 1 - len(self._top_frequencies))
         if not self._top_frequencies[id_]:
             self._top_frequencies[id_] = reader.top_frequency(id_, self.vocabulary.stems)
         return self._top_frequencies[id_]
+
+
+def _append(sequence: bytearray, number: int) -> None:
+    is_long = number > 0x7FFF
+    sequence.append(number & 0xFF)
+    sequence.append(number >> 8 & 0x7F | is_long << 7)
+    if is_long:
+        sequence.append(number >> 15 & 0xFF)
+        sequence.append(number >> 23)

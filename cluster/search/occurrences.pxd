@@ -1,8 +1,12 @@
 cimport cython
 
+from starling.cluster.search.bitmaps cimport Ids
+
 ctypedef const unsigned char* Data
 
 cdef Py_ssize_t _GAP_POSITIONS, _STEP_WORK, _MAX_POSITIONS
+cdef unsigned int _FETCHED_IDS
+cdef Section _NO_SECTION
 
 
 @cython.final
@@ -36,27 +40,33 @@ cdef class Part:
 @cython.final
 @cython.no_gc
 cdef class Reader:
-    cdef list _sequences
-    cdef Section _no_section
+    cdef list _sequences, _lengths
     cdef dict _wanted
     cdef bytearray _filter
     cdef public bint needs_positions, is_for_scores
-    cdef Py_ssize_t watched, work, _positions
+    cdef Py_ssize_t watched, work, _positions, _fetched
 
+    cpdef watch(self, number, Part part)
+    @cython.locals(ahead=Py_ssize_t, id_=Py_ssize_t, sequence=bytes)
+    cdef Py_ssize_t id_at(self, Ids ids, unsigned int at) except -1
     cdef bint ends_step(self) noexcept
     @cython.locals(
-        sequence=bytes, data=Data, wanted=Data, size=Py_ssize_t, at=Py_ssize_t, shift=Py_ssize_t,
-        section=Section, parts=list,
+        sequence=bytes, data=Data, wanted=Data, size=Py_ssize_t, at=Py_ssize_t, end=Py_ssize_t,
+        position=Py_ssize_t, section=Section, parts=list,
     )
     cdef read(self, Py_ssize_t id_)
-    @cython.locals(id_=Py_ssize_t)
-    cpdef bint find_near(self, object ids, Part phrase, long long slop, bint is_in_order, object found) except -1
-    @cython.locals(sequence=bytes, data=Data, at=Py_ssize_t, section=Section, number=object)
+    @cython.locals(at=Py_ssize_t, id_=Py_ssize_t, slop=cython.longlong)
+    cpdef Py_ssize_t find_near(self, Ids ids, Py_ssize_t start, Part phrase, node, found) except -1
+    @cython.locals(sequence=bytes, data=Data, wanted=Data, size=Py_ssize_t, at=Py_ssize_t, distance=cython.longlong)
+    cdef bint _may_have_pair(self, Py_ssize_t id_, long long reach) except -1
+    @cython.locals(sequence=bytes, data=Data, at=Py_ssize_t, end=Py_ssize_t, section=Section, number=object)
     cdef top_frequency(self, Py_ssize_t id_, list stems)
     @cython.locals(pattern=Part, is_named=bint)
     cdef _note(self, Part part, Py_ssize_t id_, Section section, Py_ssize_t position)
 
 
+cdef Py_ssize_t _end_of(Data data, Py_ssize_t at) noexcept
+@cython.locals(low=int)
 cdef int _number_at(Data data, Py_ssize_t at) noexcept
 @cython.locals(
     child=Part, positions=list, cursors=list, count=Py_ssize_t, start=cython.longlong, rounds=Py_ssize_t,

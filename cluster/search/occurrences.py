@@ -1,26 +1,31 @@
 """Finds how often and where a query's words occur in a document, for phrases and scores.
 
-Postings have only ids. Each document has a *sequence* instead: the number of each of its words, in 4 bytes,
-lowest first. A field's own number precedes its words, and GAP separates the strings of a JSON array.
+Postings have only ids. Each document has a *sequence* instead: the number of each of its words. A number has
+its low 15 bits in two bytes, lowest first. If the 16th bit is set, two more bytes have the rest.
+A field's own number precedes its words, and GAP separates the strings of a JSON array.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Sequence
 from math import sqrt
 from typing import Any
 
 from pyroaring import BitMap
 
+from starling.cluster.search.query.tree import And, Term
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.signals import handle_signals
 
 GAP = 0
 _GAP_POSITIONS = 99
+_ANY_SLOP = 1 << 40
 
 _STEP_WORK = 50_000
 """The work of a step, in words read."""
+
+_FETCHED_IDS = 32
 
 MAX_QUERY_WORDS = 200_000
 _MAX_POSITIONS = 2_000_000
@@ -34,6 +39,9 @@ class Section:
         self.weight = weight
         self.stem_weight = max(weight // 5, 1)
         self.is_stemmed = is_stemmed
+
+
+_NO_SECTION = Section(b"", 0, is_stemmed=False)
 
 
 class Part:
@@ -85,22 +93,23 @@ class Part:
 class Reader:
     """Reads a sequence once for all words of a query. It must not read a document twice."""
 
-    def __init__(self, sequences: list[bytes], sections: dict[int, Section]) -> None:
-        self._sequences = sequences
-        self._no_section = Section(b"", 0, is_stemmed=False)
-        self._wanted: dict[int, Any] = {GAP: self._no_section, **sections}
+    def __init__(self, sequences: list[bytes], lengths: list[int], sections: dict[int, Section]) -> None:
+        self._sequences, self._lengths = sequences, lengths
+        self._wanted: dict[int, Any] = {GAP: _NO_SECTION, **sections}
         """By number, a section or the parts that look for a word."""
-        self._filter = bytearray(4096)
+        self._filter = bytearray()
         """Has 1 at the low bits of each wanted number, which spares most words the lookup."""
-        for number in self._wanted:
-            self._filter[number & 0xFFF] = 1
-        self.watched = self._positions = 0
+        self.watched = self._fetched = self._positions = 0
         self.needs_positions = False
         self.is_for_scores = False
         """As in Redis, a score also counts a word in the fields that the query does not name."""
         self.work = 0
 
     def watch(self, number: int, part: Part) -> None:
+        if not self.watched:
+            self._filter = bytearray(4096)
+            for mark in self._wanted:
+                self._filter[mark & 0xFFF] = 1
         self._wanted.setdefault(number, []).append(part)
         self._filter[number & 0xFFF] = 1
         self.watched += 1
@@ -115,14 +124,27 @@ class Reader:
         self.work = 0
         return True
 
+    def id_at(self, ids: Sequence[int], at: int) -> int:
+        """Returns `ids[at]`. It touches the next documents in one loop, where cache misses overlap."""
+        if not at % _FETCHED_IDS:
+            for ahead in range(at, min(at + _FETCHED_IDS, len(ids))):
+                id_ = ids[ahead]
+                if id_ < len(self._sequences):
+                    self._fetched += self._lengths[id_] is None
+                    if self.watched:
+                        sequence = self._sequences[id_]
+                        self._fetched += sequence[-1] if sequence else 0
+        return ids[at]
+
     def read(self, id_: int) -> None:
         if not self.watched or id_ >= len(self._sequences):
             return
         sequence = self._sequences[id_]
         data, wanted, size = sequence, self._filter, len(sequence)
-        section, shift, self._positions = self._no_section, 0, 0
-        self.work += size >> 2
-        for at in range(0, size, 4):
+        section, position, end, self._positions = _NO_SECTION, -1, 0, 0
+        self.work += size >> 1
+        while end < size:
+            at, end, position = end, _end_of(data, end), position + 1
             if not wanted[(data[at] | data[at + 1] << 8) & 0xFFF]:
                 continue
             if self.work > 2 * _STEP_WORK:
@@ -132,32 +154,51 @@ class Reader:
             if type(entry) is list:
                 parts = entry
                 for part in parts:
-                    self._note(part, id_, section, (at >> 2) + shift)
-            elif entry is self._no_section:
-                shift += _GAP_POSITIONS - 1
+                    self._note(part, id_, section, position)
+            elif entry is _NO_SECTION:
+                position += _GAP_POSITIONS - 1
             elif entry is not None:
-                section, shift = entry, shift - 1
+                section, position = entry, position - 1
 
-    def find_near(
-        self, ids: Iterator[int], phrase: Part, slop: int, is_in_order: bool, found: BitMap
-    ) -> bool:
-        """Does one step of TextIndex.near(), and returns whether another is needed."""
-        for id_ in ids:
-            self.read(id_)
-            if _are_near(phrase, id_, slop, is_in_order):
-                found.add(id_)
+    def find_near(self, ids: Sequence[int], start: int, phrase: Part, node: And, found: BitMap) -> int:
+        """Does one step of TextIndex.near(), and returns the position in `ids` at which the next starts."""
+        slop = _ANY_SLOP if node.slop is None or node.slop < 0 else min(node.slop, _ANY_SLOP)
+        terms = [child for child in node.children if type(child) is Term]
+        for at in range(start, len(ids)):
+            id_ = self.id_at(ids, at)
+            if len(terms) < 2 or self._may_have_pair(id_, len(phrase.children) + slop):
+                self.read(id_)
+                if _are_near(phrase, id_, slop, node.is_in_order):
+                    found.add(id_)
             if self.ends_step():
-                return True
+                return at + 1
+        return len(ids)
+
+    def _may_have_pair(self, id_: int, reach: int) -> bool:
+        """Whether two wanted numbers may be less than `reach` apart. It rejects most documents cheaply."""
+        if not self.watched:
+            return True
+        sequence = self._sequences[id_]
+        data, wanted, size = sequence, self._filter, len(sequence)
+        at, distance = 0, reach
+        self.work += size >> 1
+        while at < size:
+            if wanted[(data[at] | data[at + 1] << 8) & 0xFFF] and at:
+                if distance < reach:
+                    return True
+                distance = 0
+            at, distance = _end_of(data, at), distance + 1
         return False
 
     def top_frequency(self, id_: int, stems: list[bytes | None]) -> int:
         """Returns the frequency of a document's most frequent word or stem."""
-        sequence, section = self._sequences[id_], self._no_section
-        data = sequence
+        sequence, section = self._sequences[id_], _NO_SECTION
+        data, end = sequence, 0
         counts: dict[object, int] = {}
-        self.work += len(sequence)
-        for at in range(0, len(sequence), 4):
-            if at & 0xFFFF == 0xFFFC:
+        self.work += 2 * len(sequence)
+        while end < len(sequence):
+            at, end = end, _end_of(data, end)
+            if at & 0x7FFC == 0x7FFC:
                 handle_signals()
             number = _number_at(data, at)
             entry = self._wanted.get(number)
@@ -165,7 +206,7 @@ class Reader:
                 counts[number] = counts.get(number, 0) + section.weight
                 if section.is_stemmed and stems[number] is not None:
                     counts[stems[number]] = counts.get(stems[number], 0) + section.stem_weight
-            elif entry is not self._no_section:
+            elif entry is not _NO_SECTION:
                 section = entry
         return max(counts.values())
 
@@ -195,7 +236,12 @@ class Reader:
 
 
 def _number_at(data: bytes, at: int) -> int:
-    return data[at] | data[at + 1] << 8 | data[at + 2] << 16 | data[at + 3] << 24
+    low = data[at] | data[at + 1] << 8
+    return low if low <= 0x7FFF else low & 0x7FFF | data[at + 2] << 15 | data[at + 3] << 23
+
+
+def _end_of(data: bytes, at: int) -> int:
+    return at + 4 if data[at + 1] & 0x80 else at + 2
 
 
 def _are_near(phrase: Part, id_: int, slop: int, is_in_order: bool) -> bool:

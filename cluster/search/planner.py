@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, cast
 
 from pyroaring import BitMap
 
+from starling.cluster.search.bitmaps import bitmap_of
 from starling.cluster.search.query.tree import (
     And,
     Circle,
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from starling.cluster.search.query.options import QueryOptions
     from starling.cluster.search.snapshot import Snapshot
 
+_NO_IDS = BitMap()
 _KEYS_PER_STEP = 2000
 _COSTS = {
     kind: cost
@@ -45,23 +47,23 @@ class Found:
     """`ids` is the result. `distances` has those of each vector condition, by its distance name.
 
     `matched` has each node's matches, which are complete for the documents that all its ancestors match.
+    `unfiltered` has all documents with the tags of a node, including dead ones.
     These sets can be the same object, so nobody may change them.
     """
 
-    __slots__ = ("distances", "ids", "matched")
+    __slots__ = ("distances", "ids", "matched", "unfiltered")
 
-    def __init__(self, ids: BitMap) -> None:
-        self.ids = ids
+    def __init__(self) -> None:
+        self.ids = _NO_IDS
         self.distances: dict[bytes, dict[int, float]] = {}
         self.matched: dict[Node, BitMap] = {}
+        self.unfiltered: dict[Node, BitMap] = {}
 
 
 def find(snapshot: Snapshot, tree: Node, options: QueryOptions) -> Steps[Found]:
-    if options.in_keys is None:
-        found = Found(snapshot.live.copy())
-    else:
-        found = Found((yield from _ids_of(snapshot, options.in_keys)))
-    found.ids = yield from _match(snapshot, tree, found.ids, found)
+    among = None if options.in_keys is None else (yield from _ids_of(snapshot, options.in_keys))
+    found = Found()
+    found.ids = yield from _match(snapshot, tree, among, found)
     return found
 
 
@@ -80,8 +82,11 @@ def _cost(node: Node) -> int:
     return _COSTS.get(type(node), 0)
 
 
-def _match(snapshot: Snapshot, node: Node, among: BitMap, found: Found) -> Steps[BitMap]:
-    """Visits every node even if no candidate is left, so that errors do not depend on the data."""
+def _match(snapshot: Snapshot, node: Node, among: BitMap | None, found: Found) -> Steps[BitMap]:
+    """Visits every node even if no candidate is left, so that errors do not depend on the data.
+
+    None stands for all documents, since a reference to `snapshot.live` is valid only until the next yield.
+    """
     ids = among
     if type(node) is And:
         for child in sorted(node.children, key=_cost):
@@ -94,21 +99,32 @@ def _match(snapshot: Snapshot, node: Node, among: BitMap, found: Found) -> Steps
         for child in node.children:
             ids |= yield from _match(snapshot, child, among, found)
             yield
-    elif type(node) is Term:
-        text = snapshot.text
-        ids = among & (yield from text.match(node)) if among and text is not None else BitMap()
     elif type(node) is Not:
-        ids = among - (yield from _match(snapshot, node.child, among, found))
+        excluded = yield from _match(snapshot, node.child, among, found)
+        ids = _candidates(snapshot, among) - excluded
     elif type(node) is Optional:
         yield from _match(snapshot, node.child, among, found)
     elif type(node) is Missing:
-        ids = among & snapshot.missing(node.name)
+        ids = _candidates(snapshot, among) & snapshot.missing(node.name)
     elif type(node) is Nearest or type(node) is VectorRange:
-        ids = yield from _match_vectors(snapshot, node, among, found)
-    elif isinstance(node, FieldNode) and among:
-        ids = among & (yield from cast("Any", snapshot.fields[node.name]).match(node))
-    found.matched[node] = ids
+        ids = yield from _match_vectors(snapshot, node, _kept(snapshot, among), found)
+    elif isinstance(node, (Term, FieldNode)) and _candidates(snapshot, among):
+        field: Any = snapshot.text if isinstance(node, Term) else snapshot.fields[node.name]
+        unfiltered = _NO_IDS if field is None else (yield from field.match(node))
+        if type(node) is Tags:
+            found.unfiltered[node] = unfiltered
+        ids = _candidates(snapshot, among) & unfiltered
+    found.matched[node] = ids = _kept(snapshot, ids)
     return ids
+
+
+def _candidates(snapshot: Snapshot, among: BitMap | None) -> BitMap:
+    return snapshot.live if among is None else among
+
+
+def _kept(snapshot: Snapshot, among: BitMap | None) -> BitMap:
+    """Like _candidates(), but the result stays valid."""
+    return bitmap_of(snapshot.live) if among is None else among
 
 
 def _match_vectors(

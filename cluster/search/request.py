@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from math import isnan
 
 from starling.cluster.search.query.conditions import circle_of, number_of, range_of
@@ -121,7 +120,8 @@ def _filtered(tree: Node, filters: list[Range | Circle], schema: Schema) -> Node
     if len(filters) > FILTERS_MAX:
         raise CommandError(f"ERR A query takes at most {FILTERS_MAX} FILTER and GEOFILTER options")
     if isinstance(tree, Nearest):
-        return replace(tree, child=_filtered(tree.child, filters, schema))
+        tree.child = _filtered(tree.child, filters, schema)
+        return tree
     kinds = {field.name: field.kind for field in schema.fields if "NOINDEX" not in field.flags}
     if all(kinds.get(each.name) == ("NUMERIC" if isinstance(each, Range) else "GEO") for each in filters):
         return And([*filters, tree])

@@ -15,7 +15,7 @@ from starling.cluster.search.planner import Found, find
 from starling.cluster.search.reply_memory import ReplyMemory
 from starling.cluster.search.request import RESULTS_MAX, SearchRequest
 from starling.cluster.search.scoring import scores
-from starling.cluster.search.sorting import Order, field_order, first_ids
+from starling.cluster.search.sorting import Order, best_ids, field_order, first_ids
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import Encoded, MapReply, Reply, SetReply, Status
@@ -63,9 +63,10 @@ def search(
         ids, wanted = found.ids, request.offset + request.count
         if needs_all_scores:
             scored = yield from scores(snapshot, tree, found, ids, scorer, wanted)
-            if isinstance(scored, dict) and len(scored) < len(ids):
-                ids = BitMap(scored)
-        page = yield from first_ids(keys, ids, wanted, order or _by_score(scored))
+        if isinstance(scored, dict):
+            page = yield from best_ids(keys, ids, scored, wanted)
+        else:
+            page = yield from first_ids(keys, ids, wanted, order or Order(None))
         del page[: request.offset]
         if b"WITHSCORES" in flags:
             if not needs_all_scores:
@@ -111,10 +112,6 @@ def _requested_order(snapshot: Snapshot, request: SearchRequest, found: Found) -
     return field_order(snapshot, field, request.is_descending)
 
 
-def _by_score(scored: dict[int, float] | float) -> Order:
-    return Order((lambda id_: -scored[id_]) if isinstance(scored, dict) else None)
-
-
 def _sort_key(order: Order | None, id_: int) -> bytes | None:
     value = order.value_of(id_) if order and order.value_of else None
     return None if value is None else b"$" + value if isinstance(value, bytes) else b"#%.17g" % value
@@ -123,6 +120,8 @@ def _sort_key(order: Order | None, id_: int) -> bytes | None:
 def _content_reader(snapshot: Snapshot, request: SearchRequest, found: Found) -> Callable[[int], list[Any]]:
     """Returns a function from an id to names and values. Distances come first, and then the SORTBY field."""
     dialect, returned = request.options.dialect, request.returned
+    if returned is None and request.sort_by is None and not found.distances:
+        return lambda id_: load_all(snapshot, id_, dialect)
     leading = [*found.distances] if request.sort_by is None else [*found.distances, request.sort_by]
     sources = {name: name for name in leading if returned is None or name in returned} | (returned or {})
     loaders = [
@@ -134,8 +133,6 @@ def _content_reader(snapshot: Snapshot, request: SearchRequest, found: Found) ->
 
     def read(id_: int) -> list[Any]:
         rest = load_all(snapshot, id_, dialect) if returned is None else []
-        if not loaders:
-            return rest
         content: list[bytes | None] = []
         size = 0
         for name, load in loaders:

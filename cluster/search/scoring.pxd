@@ -1,15 +1,20 @@
 cimport cython
 
+from starling.cluster.search.bitmaps cimport Ids
 from starling.cluster.search.corpus cimport Corpus
 from starling.cluster.search.occurrences cimport Part, Reader, spread
+from starling.cluster.search.query.tree cimport And, Everything, Nearest, Not, Optional, Or, Tags, Term
 
 cdef int _BM25STD, _BM25, _TFIDF, _DOCNORM, _DISMAX
 cdef double _K1, _K1_PLUS_1
 
+cdef double _single(number) except? -1
+
 
 @cython.final
 cdef class _Scoring:
-    cdef object _snapshot, _matched, _ids, _text
+    cdef object _snapshot, _ids, _text
+    cdef dict _matched, _unfiltered
     cdef Corpus _corpus
     cdef Reader _reader
     cdef int _scorer
@@ -18,8 +23,8 @@ cdef class _Scoring:
     cdef list _highest
     cdef bint _varies
 
-    @cython.locals(score=double)
-    cdef bint _step(self, Part root, object ids, dict by_id) except -1
+    @cython.locals(at=Py_ssize_t, id_=Py_ssize_t, score=double)
+    cdef Py_ssize_t _step(self, Part root, Ids ids, Py_ssize_t start, dict by_id) except -1
     cdef _restrict(self, Part part, object ids)
     @cython.locals(count=Py_ssize_t)
     cpdef _weigh(self, Part part, object postings)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from array import array
-from collections.abc import Iterator
+from collections.abc import Sequence
 from heapq import heapreplace
 from math import frexp, inf, log1p
 from operator import attrgetter
+from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 from pyroaring import BitMap
@@ -23,13 +23,14 @@ SCORERS = ("BM25STD", "BM25", "TFIDF", "TFIDF.DOCNORM", "DISMAX", "DOCSCORE")
 """The first is the default."""
 
 _BM25STD, _BM25, _TFIDF, _DOCNORM, _DISMAX = range(5)
+_SINGLE = Struct("f")
 _PRUNED_MAX = 10_000
 """So many scores can be compared in one step."""
 
 
 def _single(number: float) -> float:
     """Rounds to single precision, in which Redis keeps its constants and a document's score."""
-    return array("f", [number])[0]
+    return float(_SINGLE.unpack(_SINGLE.pack(number))[0])
 
 
 _K1 = _single(1.2)
@@ -43,20 +44,21 @@ def scores(
 ) -> Steps[dict[int, float] | float]:
     """Returns the scores of some of the ids that were found, or one number if they cannot differ.
 
-    If only so many of the `best` matter, it leaves out most others.
+    If only so many of the `best` matter, it leaves out most others. Nobody may change `ids` meanwhile.
     """
     if scorer == "DOCSCORE" or not ids:
         return _single(snapshot.schema.score)
-    scoring = _Scoring(snapshot, found, ids.copy(), SCORERS.index(scorer), best)
+    scoring = _Scoring(snapshot, found, ids, SCORERS.index(scorer), best)
     return (yield from scoring.run(tree.child if isinstance(tree, Nearest) else tree))
 
 
 class _Scoring:
     def __init__(self, snapshot: Snapshot, found: Found, ids: BitMap, scorer: int, best: int) -> None:
         self._snapshot, self._matched, self._ids, self._scorer = snapshot, found.matched, ids, scorer
+        self._unfiltered = found.unfiltered
         self._text: Any = snapshot.text
         self._corpus: Any = None if self._text is None else self._text.corpus
-        self._reader = Reader([], {}) if self._corpus is None else self._corpus.reader()
+        self._reader = Reader([], [], {}) if self._corpus is None else self._corpus.reader()
         self._reader.is_for_scores = True
         self._reader.needs_positions = scorer not in (_BM25STD, _DISMAX)
         self._documents = len(snapshot.live)
@@ -79,16 +81,17 @@ class _Scoring:
             if not score or not self._average or self._scorer in (_BM25, _DISMAX):
                 return score
         by_id: dict[int, float] = {}
-        ids = iter(self._ids.to_array())
-        while self._step(root, ids, by_id):
+        ids, at = self._ids.to_array(), 0
+        while (at := self._step(root, ids, at, by_id)) < len(ids):
             yield
         if self._highest and len(by_id) < _PRUNED_MAX:
             return {id_: score for id_, score in by_id.items() if score >= self._floor}
         return by_id
 
-    def _step(self, root: Part, ids: Iterator[int], by_id: dict[int, float]) -> bool:
-        """Returns whether another step is needed."""
-        for id_ in ids:
+    def _step(self, root: Part, ids: Sequence[int], start: int, by_id: dict[int, float]) -> int:
+        """Returns the position in `ids` at which the next step starts."""
+        for at in range(start, len(ids)):
+            id_ = self._reader.id_at(ids, at)
             score = self._score(root, id_)
             if score >= self._floor:
                 by_id[id_] = score
@@ -97,8 +100,8 @@ class _Scoring:
                     self._floor = self._highest[0]
             self._reader.work += 3 * self._parts
             if self._reader.ends_step():
-                return True
-        return False
+                return at + 1
+        return len(ids)
 
     def _part(self, node: Node) -> Steps[Part]:
         matched = self._matched.get(node)
@@ -140,7 +143,11 @@ class _Scoring:
         field: Any = self._snapshot.fields[node.name]
         whole = Part([], 1, node.weight)
         for pattern in node.patterns:
-            ids = yield from field.match(node if len(node.patterns) == 1 else Tags(node.name, [pattern]))
+            if len(node.patterns) == 1:
+                ids = self._unfiltered[node]
+            else:
+                yield
+                ids = yield from field.match(Tags(node.name, [pattern]))
             part = Part([], 0, 1.0)
             self._weigh(part, ids)
             whole.count += part.count
@@ -148,7 +155,6 @@ class _Scoring:
                 self._restrict(part, ids)
                 whole.children.append(part)
                 self._parts += 1
-            yield
         return whole
 
     def _restrict(self, part: Part, ids: BitMap) -> None:

@@ -5,8 +5,7 @@ Ties are broken by key, in the direction of the sort. Documents without a value 
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
 from heapq import merge
 from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -33,14 +32,18 @@ _LOOKUP_COST = 3
 """Sorting an id costs about as much as passing so many others in a numeric index."""
 
 
-@dataclass(slots=True)
 class Order:
     """`value_of` gives an id's value or None, and is None to sort by key. `numbers` has the same order."""
 
-    value_of: Callable[[int], Any] | None
-    is_descending: bool = False
-    ids_per_step: int = _IDS_PER_STEP
-    numbers: NumericIndex | None = None
+    def __init__(
+        self,
+        value_of: Callable[[int], Any] | None,
+        is_descending: bool = False,
+        ids_per_step: int = _IDS_PER_STEP,
+        numbers: NumericIndex | None = None,
+    ) -> None:
+        self.value_of, self.is_descending = value_of, is_descending
+        self.ids_per_step, self.numbers = ids_per_step, numbers
 
 
 def field_order(snapshot: Snapshot, field: Field, is_descending: bool) -> Order:
@@ -75,6 +78,20 @@ def first_ids(keys: list[bytes], ids: BitMap, count: int, order: Order) -> Steps
         by_key = Order(None, order.is_descending)
         best += yield from _first_with_values(keys, ids - BitMap(best), count - len(best), by_key)
     return best
+
+
+def best_ids(keys: list[bytes], ids: BitMap, scores: dict[int, float], count: int) -> Steps[list[int]]:
+    """Like first_ids(), for the highest scores. Ids without a score are left out."""
+    if len(scores) > 2 * _FIRST_IDS:
+        scored = BitMap(scores) if len(scores) < len(ids) else ids
+        return (yield from first_ids(keys, scored, count, Order(lambda id_: -scores[id_])))
+    return _by_score(keys, scores)[:count]
+
+
+def _by_score(keys: list[bytes], scores: dict[int, float]) -> list[int]:
+    rows = [(-score, keys[id_], id_) for id_, score in scores.items()]
+    rows.sort()
+    return [row[2] for row in rows]
 
 
 def _first_with_values(keys: list[bytes], ids: BitMap, count: int, order: Order) -> Steps[list[int]]:
@@ -116,8 +133,7 @@ def _rows_before(last: _Row | None, keys: list[bytes], ids: Any, order: Order) -
     bound: Any
     bound, bound_key, _ = last or (None, b"", 0)
     if value_of is None:
-        kept = [id_ for id_ in ids if (keys[id_] > bound) == is_descending] if last else ids
-        return [(keys[id_], b"", id_) for id_ in kept]
+        return _keys_before(bound, keys, ids, is_descending)
     for id_ in ids:
         value = value_of(id_)
         if value is not None and (
@@ -125,3 +141,14 @@ def _rows_before(last: _Row | None, keys: list[bytes], ids: Any, order: Order) -
         ):
             rows.append((value, keys[id_], id_))
     return rows
+
+
+def _keys_before(
+    bound: bytes | None, keys: list[bytes], ids: Sequence[int], is_descending: bool
+) -> list[_Row]:
+    some = [keys[ids[at]] for at in range(len(ids))]  # In a loop of their own, the cache misses overlap.
+    return [
+        (some[at], b"", ids[at])
+        for at in range(len(some))
+        if bound is None or (some[at] > bound) == is_descending
+    ]

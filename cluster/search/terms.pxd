@@ -1,7 +1,9 @@
 cimport cython
 
+from starling.cluster.search.bitmaps cimport bitmap_of, united
+
 cdef Py_ssize_t _MAX_ARRAY_IDS, _WORD_BYTES, _ARRAY_BYTES, _BITMAP_BYTES
-cdef object BitMap
+cdef object BitMap, array, _packed
 
 
 @cython.final

@@ -5,12 +5,14 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Iterator
 from itertools import islice
+from struct import Struct
 from sys import getsizeof
 from typing import Any
 
 from pyroaring import BitMap
 from sortedcontainers import SortedList
 
+from starling.cluster.search.bitmaps import bitmap_of, united
 from starling.cluster.search.patterns import Matcher
 from starling.cluster.search.query.tree import Pattern
 from starling.cluster.search.steps import Steps
@@ -22,19 +24,24 @@ _MAX_ARRAY_IDS = 64
 _WORDS_PER_STEP = 500
 
 _WORD_BYTES = 90
-_ARRAY_BYTES = 104
+_ARRAY_BYTES = 40
 _BITMAP_BYTES = 240
+
+_packed = Struct("I").pack
 
 
 class Terms:
-    """Most words occur once or rarely, so their postings are a bare id, then an array, and then a bitmap."""
+    """Most words occur once or rarely, so their postings are a bare id, then an array, and then a bitmap.
+
+    An array is kept as bytes, which have less than half of its overhead.
+    """
 
     def __init__(self) -> None:
         self._postings: dict[bytes, Any] = {}
         self._sorted = SortedList()
         self._bytes = self._bitmap_bytes = self._additions = 0
-        self._expanded: tuple[Pattern, int, list[bytes]] | None = None
-        """The last expansion, and `_additions` at its start. A query needs it again for its scores."""
+        self._expanded: tuple[object, list[bytes]] | None = None
+        """The last pattern with `_additions` at its start, and its words, which scores need again."""
 
     def __len__(self) -> int:
         return len(self._postings)
@@ -56,12 +63,12 @@ class Terms:
             self._bytes += _WORD_BYTES + len(word)
         elif type(ids) is int:
             if ids != id_:
-                self._replace(word, array("I", (ids, id_)))
-        elif ids[-1] != id_:
-            ids.append(id_)
+                self._replace(word, _packed(ids) + _packed(id_))
+        elif not ids.endswith(last := _packed(id_)):
+            self._postings[word] = ids + last
             self._bytes += 4
-            if len(ids) > _MAX_ARRAY_IDS:
-                self._replace(word, BitMap(ids, optimize=False))
+            if len(ids) >= 4 * _MAX_ARRAY_IDS:
+                self._replace(word, self.postings(word))
 
     def _replace(self, word: bytes, ids: Any) -> None:
         self._count(self._postings[word], -1)
@@ -72,12 +79,14 @@ class Terms:
         if type(ids) is BitMap:
             self._bitmap_bytes += sign * (_BITMAP_BYTES + 2 * len(ids))
         elif type(ids) is not int:
-            self._bytes += sign * (_ARRAY_BYTES + 4 * len(ids))
+            self._bytes += sign * (_ARRAY_BYTES + len(ids))
 
     def postings(self, word: bytes) -> BitMap:
         """The result may have dead ids, and the caller must not change it."""
         ids = self._postings.get(word)
-        return ids if type(ids) is BitMap else BitMap((ids,) if type(ids) is int else ids)
+        if type(ids) is BitMap:
+            return ids
+        return bitmap_of((ids,) if type(ids) is int else array("I", ids or b""))
 
     def union(self, words: list[bytes]) -> Steps[BitMap]:
         """Like postings(), for the documents with any of the words."""
@@ -95,8 +104,8 @@ class Terms:
                 elif type(ids) is int:
                     few.append(ids)
                 elif ids is not None:
-                    few.extend(ids)
-            found = found.union(BitMap(few, optimize=False), *many)
+                    few.frombytes(ids)
+            found = united([found, bitmap_of(few), *many])
         return found
 
     def batches(self, prefix: bytes = b"") -> Iterator[list[bytes]]:
@@ -114,16 +123,16 @@ class Terms:
         """Returns the words that match, in order. The caller folds the pattern, and leaves the list alone."""
         if pattern.kind == "exact":
             return [pattern.text] if pattern.text in self._postings else []
-        additions = self._additions
-        if self._expanded is not None and self._expanded[:2] == (pattern, additions):
-            return self._expanded[2]
+        state = pattern.text, pattern.kind, pattern.distance, self._additions
+        if self._expanded is not None and self._expanded[0] == state:
+            return self._expanded[1]
         matcher, found = Matcher(pattern), []
         for words in self.batches(matcher.prefix):
             found += matcher.among(words)
             if len(found) > MAX_EXPANSIONS:
                 raise CommandError(f"ERR A pattern matches more than {MAX_EXPANSIONS} words or tags")
             yield
-        self._expanded = (pattern, additions, found)
+        self._expanded = state, found
         return found
 
     def sweep(self, dead: BitMap, on_removed: Callable[[bytes], None] | None = None) -> Steps[None]:
@@ -144,11 +153,13 @@ class Terms:
         ids = self._postings[word]
         if type(ids) is int:
             return ids not in dead
+        if type(ids) is bytes:
+            ids = array("I", ids)
         left = ids - dead if type(ids) is BitMap else [id_ for id_ in ids if id_ not in dead]
         if len(left) == 1:
             self._replace(word, left[0])
         elif 1 < len(left) < len(ids):
-            self._replace(word, left if len(left) > _MAX_ARRAY_IDS else array("I", left))
+            self._replace(word, left if len(left) > _MAX_ARRAY_IDS else array("I", left).tobytes())
         return len(left) > 0
 
     def memory_bytes(self) -> int:

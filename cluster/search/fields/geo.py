@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from pyroaring import BitMap
 
 from starling.cluster.search.fields.base import FieldIndex, NotIndexable
@@ -39,7 +41,7 @@ class GeoIndex(FieldIndex):
 
     def match(self, node: Circle) -> Steps[BitMap]:
         shape = geoshapes.Circle(min(node.longitude, _EAST), min(node.latitude, _NORTH), node.radius_m)
-        found, distance_of = BitMap(), shape.distance_of
+        found = BitMap()
         # The shape's cells can miss a part of a circle that comes close to a pole.
         is_polar = abs(node.latitude) + degrees_of(node.radius_m, 0) > _POLAR_LATITUDE
         cells, steps = ({0}, 0) if is_polar else (set(shape.cells), shape.steps)
@@ -47,8 +49,7 @@ class GeoIndex(FieldIndex):
             low, high = lowest_score(cell, steps), lowest_score(cell + 1, steps) - 1
             for block in self._order.blocks(low, high):
                 span = block.span(low, high)
-                points = zip(block.ids[span], block.numbers[span], strict=True)
-                found.update([id_ for id_, score in points if distance_of(score) >= 0])
+                found.update(_inside(shape, block.ids[span], block.numbers[span]))
                 yield
         return found
 
@@ -60,6 +61,10 @@ class GeoIndex(FieldIndex):
 
     def memory_bytes(self) -> int:
         return self._order.memory_bytes()
+
+
+def _inside(shape: geoshapes.Shape, ids: Sequence[int], scores: Sequence[float]) -> list[int]:
+    return [ids[at] for at in range(len(ids)) if shape.distance_of(scores[at]) >= 0]
 
 
 def _score(text: bytes) -> float:

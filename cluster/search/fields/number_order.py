@@ -8,6 +8,7 @@ from itertools import compress
 
 from pyroaring import BitMap
 
+from starling.cluster.search.bitmaps import bitmap_of, united
 from starling.cluster.search.steps import Steps
 
 BLOCKS_PER_STEP = 64
@@ -66,14 +67,15 @@ class NumberOrder:
         return self._blocks[bisect_left(self._lowest, low, 1) - 1 : bisect_right(self._lowest, high, 1)]
 
     def between(self, low: float, high: float) -> Steps[BitMap]:
+        """The caller must not change the result."""
         parts: list[BitMap] = []
         for block in self.blocks(low, high):
             is_inside = low <= block.numbers[0] and block.numbers[-1] <= high
-            parts.append(block.members if is_inside else BitMap(block.ids[block.span(low, high)]))
+            parts.append(block.members if is_inside else bitmap_of(block.ids[block.span(low, high)]))
             if len(parts) > BLOCKS_PER_STEP:
-                parts = [BitMap.union(*parts)]
+                parts = [united(parts)]
                 yield
-        return BitMap.union(*parts) if parts else BitMap()
+        return united(parts)
 
     def sweep(self, dead: BitMap) -> Steps[None]:
         # A split between two steps only moves blocks to later positions, so none is missed.

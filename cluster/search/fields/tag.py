@@ -23,7 +23,7 @@ class TagIndex(FieldIndex):
 
     def from_hash(self, value: bytes) -> list[bytes]:
         tags = map(bytes.strip, value.split(self._separator)) if self._separator else (value,)
-        return list(map(folded, tags) if self._folds else tags)
+        return [folded(tag) for tag in tags] if self._folds else list(tags)
 
     def from_json(self, matches: list[bytes]) -> list[bytes] | None:
         if len(matches) == 1 and matches[0] in (b"true", b"false"):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyroaring import BitMap
 
+from starling.cluster.search.bitmaps import united
 from starling.cluster.search.corpus import Corpus
 from starling.cluster.search.fields.base import FieldIndex
 from starling.cluster.search.fields.json_values import scalars
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from starling.cluster.search.snapshot import Snapshot
 
 _MAX_WEIGHT = 1 << 24
-_ANY_SLOP = 1 << 40
 _WORDS_PER_STEP = 200
 
 
@@ -84,7 +84,7 @@ class TextIndex:
         """
         word = folded(term.pattern.text)
         variants: list[tuple[tuple[bytes, ...], bool]] = [((word,), False)]
-        if term.language is not None and any(field.is_stemmed for field in self._fields_of(term)):
+        if term.language is not None and [field for field in self._fields_of(term) if field.is_stemmed]:
             stem = stem_of(word, term.language)
             if forms := self.corpus.vocabulary.forms.get(stem):
                 variants.append((forms, True))
@@ -93,14 +93,17 @@ class TextIndex:
         return variants
 
     def match(self, term: Term) -> Steps[BitMap]:
-        found = BitMap()
+        """Like Terms.postings()."""
+        found = []
         if term.pattern.kind == "exact":
             for words, is_stem in self._variants(term):
-                found |= self.corpus.postings(words, term.fields, is_stem)
+                found.append(self.corpus.postings(words, term.fields, is_stem))
         else:
             for field in self._fields_of(term):
-                found |= yield from field.terms.union((yield from field.terms.expand(_folded(term.pattern))))
-        return found
+                expanded = yield from field.terms.expand(_folded(term.pattern))
+                ids = yield from field.terms.union(expanded)
+                found = [united([*found, ids])]
+        return united(found)
 
     def term_part(
         self, term: Term, reader: Reader, weigh: Callable[[Part, BitMap], None] | None
@@ -151,7 +154,7 @@ class TextIndex:
         part = Part([], 0, 1.0)
         if isinstance(node, Optional):
             part.children.append((yield from self._phrase_part(node.child, reader)))
-        elif isinstance(node, And | Or):
+        elif isinstance(node, (And, Or)):
             part.needed = len(node.children) if isinstance(node, And) else 1
             for child in node.children:
                 part.children.append((yield from self._phrase_part(child, reader)))
@@ -159,11 +162,11 @@ class TextIndex:
 
     def near(self, _snapshot: Snapshot, node: And, candidates: BitMap) -> Steps[BitMap]:
         """Returns the candidates in which the children's words have the node's slop and order."""
-        ids, found, reader = iter(candidates.to_array()), BitMap(), self.corpus.reader()
+        ids, found, reader = candidates.to_array(), BitMap(), self.corpus.reader()
         reader.needs_positions = True
         phrase = yield from self._phrase_part(node, reader)
-        slop = _ANY_SLOP if node.slop is None or node.slop < 0 else min(node.slop, _ANY_SLOP)
-        while reader.find_near(ids, phrase, slop, node.is_in_order, found):
+        at = 0
+        while (at := reader.find_near(ids, at, phrase, node, found)) < len(ids):
             yield
         return found
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-
 from starling.cluster.search.scoring import SCORERS
 from starling.cluster.search.words import LANGUAGES
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
@@ -13,64 +11,62 @@ DIALECT_MAX = 4
 _ABSENT = b"Expected an argument, but none provided"
 
 
-@dataclass(slots=True)
 class QueryOptions:
-    dialect: int = 1
-    params: dict[bytes, bytes] = field(default_factory=dict)
-    language: str | None = None
-    """None stands for the language of the index."""
-    is_verbatim: bool = False
-    keeps_stopwords: bool = False
-    scorer: str = "BM25STD"
-    timeout_ms: int | None = None
-    in_keys: list[bytes] | None = None
-    in_fields: tuple[bytes, ...] | None = None
-    slop: int | None = None
-    is_in_order: bool = False
+    def __init__(self, dialect: int = 1, params: dict[bytes, bytes] | None = None) -> None:
+        self.dialect = dialect
+        self.params = params or {}
+        self.language: str | None = None
+        """None stands for the language of the index."""
+        self.is_verbatim = self.keeps_stopwords = self.is_in_order = False
+        self.scorer = "BM25STD"
+        self.timeout_ms: int | None = None
+        self.in_keys: list[bytes] | None = None
+        self.in_fields: tuple[bytes, ...] | None = None
+        self.slop: int | None = None
 
     def take(self, args: list[bytes], at: int) -> int:
         """Reads the option at a position, and returns the next position. Returns `at` for another option."""
-        match args[at].upper():
-            case b"DIALECT":
-                self.dialect = _unsigned(args, at, "Need an argument for DIALECT")
-                if not 1 <= self.dialect <= DIALECT_MAX:
-                    raise CommandError(f"DIALECT requires a non negative integer >=1 and <= {DIALECT_MAX}")
-            case b"PARAMS":
-                self._set_params(list_after(args, at))
-                at += 2 * len(self.params)
-            case b"SCORER":
-                self.scorer = value_after(args, at)[:QUOTED_BYTES_MAX].decode("latin-1")
-                if self.scorer not in SCORERS:
-                    raise CommandError(f"No such scorer {self.scorer}")
-            case b"LANGUAGE":
-                self.language = value_after(args, at).lower().decode("latin-1")
-                if self.language not in LANGUAGES:
-                    raise CommandError("No such language")
-            case b"TIMEOUT":
-                self.timeout_ms = _unsigned(args, at, "Need argument for TIMEOUT")
-                if self.timeout_ms < 0:
-                    raise CommandError("TIMEOUT requires a non negative integer")
-            case b"INKEYS":
-                self.in_keys = list_after(args, at)
-                at += len(self.in_keys)
-            case b"INFIELDS":
-                names = list_after(args, at)
-                self.in_fields = tuple(names) or None
-                at += len(names)
-            case b"SLOP":
-                slop = integer_after(args, at)
-                self.slop = slop if slop >= 0 else None
-            case b"VERBATIM":
-                self.is_verbatim = True
-                return at + 1
-            case b"NOSTOPWORDS":
-                self.keeps_stopwords = True
-                return at + 1
-            case b"INORDER":
-                self.is_in_order = True
-                return at + 1
-            case _:
-                return at
+        option = args[at].upper()
+        if option == b"DIALECT":
+            self.dialect = _unsigned(args, at, "Need an argument for DIALECT")
+            if not 1 <= self.dialect <= DIALECT_MAX:
+                raise CommandError(f"DIALECT requires a non negative integer >=1 and <= {DIALECT_MAX}")
+        elif option == b"PARAMS":
+            self._set_params(list_after(args, at))
+            at += 2 * len(self.params)
+        elif option == b"SCORER":
+            self.scorer = value_after(args, at)[:QUOTED_BYTES_MAX].decode("latin-1")
+            if self.scorer not in SCORERS:
+                raise CommandError(f"No such scorer {self.scorer}")
+        elif option == b"LANGUAGE":
+            self.language = value_after(args, at).lower().decode("latin-1")
+            if self.language not in LANGUAGES:
+                raise CommandError("No such language")
+        elif option == b"TIMEOUT":
+            self.timeout_ms = _unsigned(args, at, "Need argument for TIMEOUT")
+            if self.timeout_ms < 0:
+                raise CommandError("TIMEOUT requires a non negative integer")
+        elif option == b"INKEYS":
+            self.in_keys = list_after(args, at)
+            at += len(self.in_keys)
+        elif option == b"INFIELDS":
+            names = list_after(args, at)
+            self.in_fields = tuple(names) or None
+            at += len(names)
+        elif option == b"SLOP":
+            slop = integer_after(args, at)
+            self.slop = slop if slop >= 0 else None
+        elif option == b"VERBATIM":
+            self.is_verbatim = True
+            return at + 1
+        elif option == b"NOSTOPWORDS":
+            self.keeps_stopwords = True
+            return at + 1
+        elif option == b"INORDER":
+            self.is_in_order = True
+            return at + 1
+        else:
+            return at
         return at + 2
 
     def _set_params(self, pairs: list[bytes]) -> None:

@@ -1,16 +1,22 @@
 cimport cython
 
 from starling.cluster.search.query.conditions cimport parse_brackets, parse_tags
+from starling.cluster.search.query.options cimport QueryOptions
 from starling.cluster.search.query.tokens cimport Tokens
+from starling.cluster.search.query.tree cimport And, Or, Pattern, Tags, Term
+from starling.cluster.search.words cimport folded
 
 cdef dict _POWERS, _LEGACY_POWERS, _KINDS
+
+cpdef parse_query(text, schema, options)
 
 
 @cython.final
 @cython.no_gc
 cdef class _Parser:
     cdef Tokens tokens
-    cdef object schema, options
+    cdef object schema
+    cdef QueryOptions options
     cdef dict powers, fields
     cdef Py_ssize_t depth, field_at
     cdef tuple scope

@@ -2,114 +2,122 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 
-
-@dataclass(slots=True, eq=False)
 class Node:
-    weight: float = field(default=1.0, kw_only=True)
+    def __init__(self) -> None:
+        self.weight = 1.0
 
 
-@dataclass(slots=True, eq=False)
 class Everything(Node):
     """`*`"""
 
 
-@dataclass(slots=True, eq=False)
 class And(Node):
     """With a `slop`, at most so many other words lie between the children's. A phrase has 0."""
 
-    children: list[Node]
-    slop: int | None = None
-    is_in_order: bool = False
+    def __init__(self, children: list[Node], slop: int | None = None, is_in_order: bool = False) -> None:
+        self.weight = 1.0
+        self.children, self.slop, self.is_in_order = children, slop, is_in_order
 
 
-@dataclass(slots=True, eq=False)
 class Or(Node):
     """Without children, it matches nothing."""
 
-    children: list[Node]
+    def __init__(self, children: list[Node]) -> None:
+        self.weight = 1.0
+        self.children = children
 
 
-@dataclass(slots=True, eq=False)
 class Not(Node):
-    child: Node
+    def __init__(self, child: Node) -> None:
+        self.weight = 1.0
+        self.child = child
 
 
-@dataclass(slots=True, eq=False)
 class Optional(Node):
     """`~` matches every document, and adds to the score of those that match the child."""
 
-    child: Node
+    def __init__(self, child: Node) -> None:
+        self.weight = 1.0
+        self.child = child
 
 
-@dataclass(frozen=True, slots=True)
 class Pattern:
     """A word or tag. `kind` is exact, prefix, suffix, infix, wildcard or fuzzy, which has a `distance`."""
 
-    text: bytes
-    kind: str = "exact"
-    distance: int = 0
+    def __init__(self, text: bytes, kind: str = "exact", distance: int = 0) -> None:
+        self.text, self.kind, self.distance = text, kind, distance
 
 
-@dataclass(slots=True, eq=False)
 class Term(Node):
     """A word in some TEXT fields, or in any if `fields` is None. With a `language`, its stem matches too."""
 
-    pattern: Pattern
-    fields: tuple[bytes, ...] | None = None
-    language: str | None = None
+    def __init__(
+        self, pattern: Pattern, fields: tuple[bytes, ...] | None = None, language: str | None = None
+    ) -> None:
+        self.weight = 1.0
+        self.pattern, self.fields, self.language = pattern, fields, language
 
 
-@dataclass(slots=True, eq=False)
 class FieldNode(Node):
     """A condition on the field with this name."""
 
-    name: bytes
+    def __init__(self, name: bytes) -> None:
+        self.weight = 1.0
+        self.name = name
 
 
-@dataclass(slots=True, eq=False)
 class Missing(FieldNode):
     """`ismissing(@name)`"""
 
 
-@dataclass(slots=True, eq=False)
 class Tags(FieldNode):
-    patterns: list[Pattern]
+    def __init__(self, name: bytes, patterns: list[Pattern]) -> None:
+        self.weight = 1.0
+        self.name, self.patterns = name, patterns
 
 
-@dataclass(slots=True, eq=False)
 class Range(FieldNode):
     """Both ends are included. An open end is given as the next double."""
 
-    low: float
-    high: float
+    def __init__(self, name: bytes, low: float, high: float) -> None:
+        self.weight = 1.0
+        self.name, self.low, self.high = name, low, high
 
 
-@dataclass(slots=True, eq=False)
 class Circle(FieldNode):
-    longitude: float
-    latitude: float
-    radius_m: float
+    def __init__(self, name: bytes, longitude: float, latitude: float, radius_m: float) -> None:
+        self.weight = 1.0
+        self.name, self.longitude, self.latitude, self.radius_m = name, longitude, latitude, radius_m
 
 
-@dataclass(slots=True, eq=False)
 class VectorNode(FieldNode):
     """`options` has attributes such as EF_RUNTIME, by upper-case name. `distance_name` is b"" if unwanted."""
 
-    vector: bytes
-    options: dict[bytes, bytes]
-    distance_name: bytes
+    def __init__(self, name: bytes, vector: bytes, options: dict[bytes, bytes], distance_name: bytes) -> None:
+        self.weight = 1.0
+        self.name, self.vector, self.options, self.distance_name = name, vector, options, distance_name
 
 
-@dataclass(slots=True, eq=False)
 class VectorRange(VectorNode):
-    radius: float
+    def __init__(
+        self, name: bytes, vector: bytes, options: dict[bytes, bytes], distance_name: bytes, radius: float
+    ) -> None:
+        super().__init__(name, vector, options, distance_name)
+        self.radius = radius
 
 
-@dataclass(slots=True, eq=False)
 class Nearest(VectorNode):
     """`child=>[KNN count ...]`, which can only be the root."""
 
-    count: int
-    child: Node
+    def __init__(
+        self,
+        name: bytes,
+        vector: bytes,
+        options: dict[bytes, bytes],
+        distance_name: bytes,
+        count: int,
+        child: Node,
+    ) -> None:
+        super().__init__(name, vector, options, distance_name)
+        self.count, self.child = count, child

@@ -123,3 +123,16 @@ def test_a_weight_applies_to_stemmed_words(scorer):
     assert scores(local, query, "SCORER", scorer) == pytest.approx(
         {0: 3.4 * plain[0], 1: 5 * plain[1], 2: plain[2]}
     )
+
+
+@pytest.mark.parametrize("first", [(1 << 15) - 2, (1 << 16) - 2])
+def test_results_do_not_depend_on_the_size_of_word_numbers(first):
+    texts = ["red foxes run far", "far red red run", "run red foxes"]
+    small, large = indexed(*texts), indexed()
+    stems = large.server.search.find(b"i").contents.text.vocabulary.stems
+    stems += [None] * (first - len(stems))
+    for key, text in enumerate(texts):
+        large.call("HSET", key, "t", text)
+    for query in ("fox far", '"foxes run"', '"run far"', "(red far)=>{$slop:1}", "ru*"):
+        for scorer in SCORERS:
+            assert scores(large, query, "SCORER", scorer) == scores(small, query, "SCORER", scorer) != {}

@@ -1,0 +1,31 @@
+cimport cython
+
+from starling.cluster.search.bitmaps cimport united
+from starling.cluster.search.corpus cimport Corpus
+from starling.cluster.search.fields.base cimport FieldIndex
+from starling.cluster.search.occurrences cimport Part, Reader
+from starling.cluster.search.query.tree cimport And, Optional, Or, Pattern, Term
+from starling.cluster.search.words cimport folded
+
+
+@cython.final
+cdef class TextField(FieldIndex):
+    cdef readonly object terms
+    cdef readonly bint is_stemmed
+    cdef Corpus _corpus
+    cdef object _number
+    cdef bint _is_first, _keeps_empty
+
+
+@cython.final
+cdef class TextIndex:
+    cdef readonly Corpus corpus
+    cdef readonly object vocabulary
+    cdef dict _fields
+
+    cdef list _fields_of(self, Term term)
+    cdef list _variants(self, Term term)
+    cdef Part _word_part(self, Part whole, tuple words, bint is_stem, Reader reader, weigh)
+
+
+cdef Pattern _folded(Pattern pattern)

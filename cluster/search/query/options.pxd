@@ -1,0 +1,13 @@
+cimport cython
+
+
+@cython.final
+@cython.no_gc
+cdef class QueryOptions:
+    cdef public object dialect, params, language, scorer, timeout_ms, in_keys, in_fields, slop
+    cdef public bint is_verbatim, keeps_stopwords, is_in_order
+
+    cpdef take(self, args, Py_ssize_t at)
+
+
+cdef _unsigned(args, Py_ssize_t at, str if_absent)
