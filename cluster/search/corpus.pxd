@@ -11,12 +11,14 @@ cdef class Corpus:
     cdef object _stopwords, _counted
     cdef dict _sections, _terms
     cdef list _sequences, _lengths, _top_frequencies
+    cdef bytearray _summaries, _seen_in
     cdef long long _sequence_bytes, _counted_length
 
     @cython.locals(section=Section, before=bytes, added=Py_ssize_t, count=Py_ssize_t, length=cython.longlong)
     cpdef add(self, object field, object id_, list strings, bint keeps_empty)
     @cython.locals(numbers=dict, count=Py_ssize_t, number=cython.uint)
-    cdef Py_ssize_t _add_words(self, Terms terms, object id_, list words, bytearray sequence) except -1
+    cdef Py_ssize_t _add_words(self, Terms terms, object id_, list words, bytearray sequence, int weight) except -1
+    cdef _summarize(self, Py_ssize_t id_, unsigned int number, int weight)
     @cython.locals(section=Section, terms=Terms)
     cpdef postings(self, tuple words, tuple fields, bint is_stem)
     cpdef Reader reader(self)

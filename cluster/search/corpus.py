@@ -1,6 +1,6 @@
 """What the TEXT fields of an index share: the vocabulary, and the sequence and length of each document.
 
-occurrences.py describes a sequence.
+occurrences.py describes sequences and summaries.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from starling.cluster.store.values.signals import handle_signals
 
 _IDS_PER_STEP = 2000
 _SEQUENCE_BYTES = 41
-_ID_BYTES = 17
+_ID_BYTES = 21
 
 
 class Corpus:
@@ -30,6 +30,9 @@ class Corpus:
         self._sequences: list[bytes] = []
         self._sequence_bytes = 0
         self._lengths: list[int] = []
+        self._summaries = bytearray()
+        self._seen_in = bytearray(4096)
+        """By a number's low bits, the low bits of the last id that had it. A clash only weakens a summary."""
         self._top_frequencies: list[int] = []
         """By id. One is 0 or absent until a query needs it."""
         self._counted = BitMap()
@@ -44,6 +47,7 @@ class Corpus:
         while len(self._sequences) <= id_:
             self._sequences.append(b"")
             self._lengths.append(0)
+            self._summaries += b"\0\0\0\0"
         section, terms, before = self._sections[field], self._terms[field], self._sequences[id_]
         sequence, mark, count = bytearray(before), field, 0
         for string in strings:
@@ -53,7 +57,7 @@ class Corpus:
                 handle_signals()
                 end = piece_end(string, start)
                 words = [b""] if keeps_empty and not string else words_of(string[start:end])
-                count += self._add_words(terms, id_, words, sequence)
+                count += self._add_words(terms, id_, words, sequence, section.weight)
                 if end >= len(string):
                     break
                 start = end
@@ -62,10 +66,11 @@ class Corpus:
         self._sequence_bytes += added if before else added + _SEQUENCE_BYTES
         length = count * section.weight
         self._lengths[id_] += length
+        self._summaries[4 * id_] = min(self._lengths[id_], 255)
         self._counted.add(id_)
         self._counted_length += length
 
-    def _add_words(self, terms: Terms, id_: int, words: list[bytes], sequence: bytearray) -> int:
+    def _add_words(self, terms: Terms, id_: int, words: list[bytes], sequence: bytearray, weight: int) -> int:
         """Returns how many of them are not stopwords."""
         numbers, count = self.vocabulary.numbers, 0
         for word in words:
@@ -75,8 +80,14 @@ class Corpus:
             number = self.vocabulary.add(word) if known is None else known
             terms.add(word, id_)
             _append(sequence, number)
+            self._summarize(id_, number, weight)
             count += 1
         return count
+
+    def _summarize(self, id_: int, number: int, weight: int) -> None:
+        if weight > 1 or self._seen_in[number & 0xFFF] == id_ & 0xFF:
+            self._summaries[4 * id_ + 1 + number % 24 // 8] |= 1 << number % 8
+        self._seen_in[number & 0xFFF] = id_ & 0xFF
 
     def sweep(self, dead: BitMap) -> Steps[None]:
         all_ids = dead.to_array()
@@ -89,6 +100,7 @@ class Corpus:
                     self._sequence_bytes -= len(self._sequences[id_]) + _SEQUENCE_BYTES
                     self._sequences[id_] = b""
                     self._lengths[id_] = 0
+                    self._summaries[4 * id_ : 4 * id_ + 4] = b"\0\0\0\0"
                 if id_ < len(self._top_frequencies):
                     self._top_frequencies[id_] = 0
             yield
@@ -111,7 +123,7 @@ class Corpus:
         return united(found)
 
     def reader(self) -> Reader:
-        return Reader(self._sequences, self._lengths, self._sections)
+        return Reader(self._sequences, self._lengths, self._summaries, self._sections)
 
     def watch(self, reader: Reader, words: tuple[bytes, ...], part: Part) -> None:
         for word in words:

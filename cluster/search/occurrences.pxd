@@ -21,8 +21,8 @@ cdef class Section:
 @cython.no_gc
 cdef class Part:
     cdef readonly list children
-    cdef public Py_ssize_t needed, count, rank
-    cdef public double weight, idf
+    cdef public Py_ssize_t needed, count, rank, words
+    cdef public double weight, idf, top_idf
     cdef public tuple fields
     cdef public bint is_stem
     cdef public Part pattern
@@ -42,11 +42,13 @@ cdef class Part:
 cdef class Reader:
     cdef list _sequences, _lengths
     cdef dict _wanted
-    cdef bytearray _filter
+    cdef bytearray _filter, _summaries
     cdef public bint needs_positions, is_for_scores
-    cdef Py_ssize_t watched, work, _positions, _fetched
+    cdef Py_ssize_t watched, work, _positions, _fetched, hopeless_length, _watched_bits
 
-    cpdef watch(self, number, Part part)
+    cpdef watch(self, Py_ssize_t number, Part part)
+    @cython.locals(data=Data, at=Py_ssize_t, frequent=int)
+    cdef bint is_hopeless(self, Py_ssize_t id_) except -1
     @cython.locals(ahead=Py_ssize_t, id_=Py_ssize_t, sequence=bytes)
     cdef Py_ssize_t id_at(self, Ids ids, unsigned int at) except -1
     cdef bint ends_step(self) noexcept

@@ -3,6 +3,9 @@
 Postings have only ids. Each document has a *sequence* instead: the number of each of its words. A number has
 its low 15 bits in two bytes, lowest first. If the 16th bit is set, two more bytes have the rest.
 A field's own number precedes its words, and GAP separates the strings of a JSON array.
+
+A *summary* of 4 bytes bounds a document's score without its sequence. The first byte has its length, up to
+255. In the others, bit `number % 24` is set if that word's frequency may be above 1.
 """
 
 from __future__ import annotations
@@ -64,6 +67,8 @@ class Part:
         self.pattern: Part | None = None
         """The pattern that a word comes from, which takes on the state of its word with the lowest `rank`."""
         self.rank = 0
+        self.words, self.top_idf = 0, 0.0
+        """How many words add to `frequency`, and the highest idf that a pattern can take on."""
 
     def matches(self, id_: int) -> bool:
         """Whether the document that was read last matches. It also sets `found_in`, here and below.
@@ -93,8 +98,13 @@ class Part:
 class Reader:
     """Reads a sequence once for all words of a query. It must not read a document twice."""
 
-    def __init__(self, sequences: list[bytes], lengths: list[int], sections: dict[int, Section]) -> None:
-        self._sequences, self._lengths = sequences, lengths
+    def __init__(
+        self, sequences: list[bytes], lengths: list[int], summaries: bytearray, sections: dict[int, Section]
+    ) -> None:
+        self._sequences, self._lengths, self._summaries = sequences, lengths, summaries
+        self._watched_bits = 0
+        self.hopeless_length = 256
+        """From this length on, a document needs a frequency above 1 to be among the best."""
         self._wanted: dict[int, Any] = {GAP: _NO_SECTION, **sections}
         """By number, a section or the parts that look for a word."""
         self._filter = bytearray()
@@ -112,6 +122,8 @@ class Reader:
                 self._filter[mark & 0xFFF] = 1
         self._wanted.setdefault(number, []).append(part)
         self._filter[number & 0xFFF] = 1
+        self._watched_bits |= 1 << number % 24
+        part.words += 1
         self.watched += 1
         if self.watched > MAX_QUERY_WORDS:
             raise CommandError(f"ERR The terms of a query match more than {MAX_QUERY_WORDS} words")
@@ -124,12 +136,19 @@ class Reader:
         self.work = 0
         return True
 
+    def is_hopeless(self, id_: int) -> bool:
+        if self.hopeless_length > 255 or id_ >= len(self._sequences):
+            return False
+        data, at = self._summaries, 4 * id_
+        frequent = data[at + 1] | data[at + 2] << 8 | data[at + 3] << 16
+        return data[at] >= self.hopeless_length and not frequent & self._watched_bits
+
     def id_at(self, ids: Sequence[int], at: int) -> int:
         """Returns `ids[at]`. It touches the next documents in one loop, where cache misses overlap."""
         if not at % _FETCHED_IDS:
             for ahead in range(at, min(at + _FETCHED_IDS, len(ids))):
                 id_ = ids[ahead]
-                if id_ < len(self._sequences):
+                if id_ < len(self._sequences) and not self.is_hopeless(id_):
                     self._fetched += self._lengths[id_] is None
                     if self.watched:
                         sequence = self._sequences[id_]

@@ -1,10 +1,13 @@
 from starling.cluster.search.loading cimport load_all
 from starling.cluster.search.planner cimport Found
+from starling.cluster.store.values.hash cimport Hash
+from starling.protocol.resp.builder cimport new_builder
 from starling.protocol.resp.writer cimport encode
 
 cdef object _ID, _CONTENT, _VALUES, _LOAD_BYTES
 
 cdef object _requested_order(snapshot, request, Found found)
-cdef object _content_reader(snapshot, request, Found found)
+cdef object _content_reader(snapshot, request, Found found, int protocol, bint is_encoded)
+cdef object _encoded_hash(Hash value, int protocol)
 cdef object _taken(list flat, object name)
 cdef list _result(object id_, dict parts, int protocol)

@@ -18,6 +18,7 @@ from starling.cluster.search.scoring import scores
 from starling.cluster.search.sorting import Order, best_ids, field_order, first_ids
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.builder import new_builder
 from starling.protocol.resp.types import Encoded, MapReply, Reply, SetReply, Status
 from starling.protocol.resp.writer import encode
 
@@ -77,7 +78,7 @@ def search(
         if b"WITHSORTKEYS" in flags:
             parts[_SORT_KEY] = lambda id_: _sort_key(order, id_)
         if b"NOCONTENT" not in flags and request.returned != {}:
-            parts[_CONTENT] = _content_reader(snapshot, request, found)
+            parts[_CONTENT] = _content_reader(snapshot, request, found, protocol, is_encoded)
     loads = 1 + len(request.returned or ())
     return (yield from _reply(len(found.ids), page, parts, loads, protocol, is_encoded, memory))
 
@@ -117,10 +118,15 @@ def _sort_key(order: Order | None, id_: int) -> bytes | None:
     return None if value is None else b"$" + value if isinstance(value, bytes) else b"#%.17g" % value
 
 
-def _content_reader(snapshot: Snapshot, request: SearchRequest, found: Found) -> Callable[[int], list[Any]]:
+def _content_reader(
+    snapshot: Snapshot, request: SearchRequest, found: Found, protocol: int, is_encoded: bool
+) -> Callable[[int], Any]:
     """Returns a function from an id to names and values. Distances come first, and then the SORTBY field."""
     dialect, returned = request.options.dialect, request.returned
     if returned is None and request.sort_by is None and not found.distances:
+        if is_encoded and not snapshot.schema.is_json:
+            value_of = snapshot.value
+            return lambda id_: _encoded_hash(value_of(id_), protocol)
         return lambda id_: load_all(snapshot, id_, dialect)
     leading = [*found.distances] if request.sort_by is None else [*found.distances, request.sort_by]
     sources = {name: name for name in leading if returned is None or name in returned} | (returned or {})
@@ -147,6 +153,14 @@ def _content_reader(snapshot: Snapshot, request: SearchRequest, found: Found) ->
         return content + rest
 
     return read
+
+
+def _encoded_hash(value: Any, protocol: int) -> Reply:
+    """Copies the fields without making an object of each."""
+    out, size = new_builder(protocol, encodes=True), value.size()
+    out.map(size)
+    value.write_range(out, 0, size, with_fields=True, with_values=True)
+    return out.finish()
 
 
 def _distance_loader(distances: dict[int, float]) -> Loader:
@@ -210,7 +224,8 @@ def _result(id_: int, parts: _Parts, protocol: int) -> list[Reply]:
         return [read(id_) for read in parts.values()]
     row = MapReply()
     for name, read in parts.items():
-        row += name, MapReply(read(id_)) if name is _CONTENT else read(id_)
+        value = read(id_)
+        row += name, MapReply(value) if type(value) is list else value
     row += _VALUES, []
     return [row]
 

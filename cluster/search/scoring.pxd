@@ -18,13 +18,18 @@ cdef class _Scoring:
     cdef Corpus _corpus
     cdef Reader _reader
     cdef int _scorer
-    cdef Py_ssize_t _documents, _parts
+    cdef Py_ssize_t _documents, _parts, _hopeful_length
     cdef double _average, _factor, _share, _damping, _floor
     cdef list _highest
     cdef bint _varies
 
-    @cython.locals(at=Py_ssize_t, id_=Py_ssize_t, score=double)
+    @cython.locals(at=Py_ssize_t, id_=Py_ssize_t)
     cdef Py_ssize_t _step(self, Part root, Ids ids, Py_ssize_t start, dict by_id) except -1
+    @cython.locals(score=double, length=Py_ssize_t)
+    cdef _rank(self, Part root, Py_ssize_t id_, dict by_id)
+    @cython.locals(child=Part, frequency=double, total=double)
+    cdef double _ceiling(self, Part part, double damping) except? -1
+    cdef double _damping_at(self, double length) except? -1
     cdef _restrict(self, Part part, object ids)
     @cython.locals(count=Py_ssize_t)
     cpdef _weigh(self, Part part, object postings)

@@ -58,7 +58,7 @@ class _Scoring:
         self._unfiltered = found.unfiltered
         self._text: Any = snapshot.text
         self._corpus: Any = None if self._text is None else self._text.corpus
-        self._reader = Reader([], [], {}) if self._corpus is None else self._corpus.reader()
+        self._reader = Reader([], [], bytearray(), {}) if self._corpus is None else self._corpus.reader()
         self._reader.is_for_scores = True
         self._reader.needs_positions = scorer not in (_BM25STD, _DISMAX)
         self._documents = len(snapshot.live)
@@ -71,6 +71,8 @@ class _Scoring:
         self._parts = 0
         self._highest, self._floor = [0.0] * best if best < len(ids) else [], 0.0
         """A heap of the best scores so far, and the lowest of them."""
+        self._hopeful_length = -1
+        """Up to this length, the ceiling is known to reach the floor."""
         self._varies = False
         """Whether the documents differ in the parts that they match."""
 
@@ -92,16 +94,41 @@ class _Scoring:
         """Returns the position in `ids` at which the next step starts."""
         for at in range(start, len(ids)):
             id_ = self._reader.id_at(ids, at)
-            score = self._score(root, id_)
-            if score >= self._floor:
-                by_id[id_] = score
-                if score > self._floor and self._highest:
-                    heapreplace(self._highest, score)
-                    self._floor = self._highest[0]
-            self._reader.work += 3 * self._parts
+            if not self._reader.is_hopeless(id_):
+                self._rank(root, id_, by_id)
             if self._reader.ends_step():
                 return at + 1
         return len(ids)
+
+    def _rank(self, root: Part, id_: int, by_id: dict[int, float]) -> None:
+        score = self._score(root, id_)
+        self._reader.work += 3 * self._parts
+        if score >= self._floor:
+            by_id[id_] = score
+            if score > self._floor and self._highest:
+                heapreplace(self._highest, score)
+                self._floor, self._hopeful_length = self._highest[0], -1
+        elif self._scorer == _BM25STD and self._average:
+            length = self._corpus.length(id_)
+            if self._hopeful_length < length < self._reader.hopeless_length:
+                # The margin exceeds any rounding error.
+                if self._ceiling(root, self._damping_at(length)) * self._factor * 1.000001 < self._floor:
+                    self._reader.hopeless_length = length
+                else:
+                    self._hopeful_length = length
+
+    def _ceiling(self, part: Part, damping: float) -> float:
+        """Returns a bound on _sum() for BM25STD, if no word has a frequency above 1."""
+        total = 0.0
+        for child in part.children:
+            total += self._ceiling(child, damping)
+        if not part.children:
+            frequency = part.words if part.needed else 1
+            total = max(part.idf, part.top_idf) * frequency * _K1_PLUS_1 / (frequency + damping)
+        return part.weight * total
+
+    def _damping_at(self, length: float) -> float:
+        return _K1 * (1 - self._share + self._share * length / self._average)
 
     def _part(self, node: Node) -> Steps[Part]:
         matched = self._matched.get(node)
@@ -174,7 +201,7 @@ class _Scoring:
             return 0.0
         length = self._corpus.length(id_) if self._average else 0.0
         if self._scorer == _BM25STD and self._average:
-            self._damping = _K1 * (1 - self._share + self._share * length / self._average)
+            self._damping = self._damping_at(length)
         score = self._sum(root, id_)
         if self._scorer != _DISMAX:
             score *= self._factor

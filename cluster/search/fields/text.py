@@ -126,6 +126,7 @@ class TextIndex:
             else:
                 part = self._word_part(whole, (word,), is_stem=False, reader=reader, weigh=weigh)
                 part.pattern, part.rank = whole, rank
+                whole.words, whole.top_idf = 1, max(whole.top_idf, part.idf)
             if not rank % _WORDS_PER_STEP:
                 yield
         return whole

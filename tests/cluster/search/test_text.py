@@ -136,3 +136,19 @@ def test_results_do_not_depend_on_the_size_of_word_numbers(first):
     for query in ("fox far", '"foxes run"', '"run far"', "(red far)=>{$slop:1}", "ru*"):
         for scorer in SCORERS:
             assert scores(large, query, "SCORER", scorer) == scores(small, query, "SCORER", scorer) != {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("weight", [1, 3])
+def test_a_page_is_the_start_of_the_whole_ranking(weight):
+    rng, local = Random(weight), indexed(schema=f"t TEXT u TEXT WEIGHT {weight} g TAG")
+    words = ["run", "runs", "running", "fox", "red", *(f"w{number}" for number in range(40))]
+    for number in range(900):
+        body, title = (" ".join(rng.choices(words, k=rng.randint(0, most))) for most in (20, 3))
+        local.call("HSET", rng.randrange(400), "t", body, "u", title, "g", number % 3)
+    others = ("*", "ru*", "w1*", "red fox", "red|fox", "@u:fox", "fox ~red", "fox -red", "@g:{0|1} w3")
+    for query in (*words, *others, "(fox)=>{$weight:5}|@g:{1}"):
+        request = ("FT.SEARCH", "i", query, "NOCONTENT", "WITHSCORES", "LIMIT", 0)
+        whole = local.call(*request, 400)
+        for count in (1, 3, 10):
+            assert local.call(*request, count) == whole[: 1 + 2 * count], query
