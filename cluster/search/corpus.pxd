@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.search.bitmaps cimport bitmap_of, united
 from starling.cluster.search.occurrences cimport Part, Reader, Section
 from starling.cluster.search.terms cimport Terms
+from starling.cluster.search.words cimport piece_end, words_of
 
 
 @cython.final

@@ -34,7 +34,7 @@ class NumericIndex(FieldIndex):
         raise NotIndexable(f"Invalid numeric value: '{value[:100].decode(errors='replace')}'")
 
     def from_json(self, matches: list[bytes]) -> list[float] | None:
-        return list(map(parse_decimal, scalars(matches, "number"))) or None
+        return [parse_decimal(text) for text in scalars(matches, "number")] or None
 
     def add(self, id_: int, prepared: list[float]) -> None:
         firsts = self.firsts

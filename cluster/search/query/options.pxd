@@ -1,5 +1,7 @@
 cimport cython
 
+from starling.cluster.store.values.integers cimport parse_integer
+
 
 @cython.final
 @cython.no_gc

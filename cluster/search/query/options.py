@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.search.scoring import SCORERS
 from starling.cluster.search.words import LANGUAGES
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
-from starling.protocol.integers import parse_integer
+from starling.cluster.store.values.integers import parse_integer
 
 DIALECT_MAX = 4
 _ABSENT = b"Expected an argument, but none provided"
@@ -88,10 +88,11 @@ def value_after(args: list[bytes], at: int) -> bytes:
 
 
 def integer_after(args: list[bytes], at: int) -> int:
-    number = parse_integer(value_after(args, at))
-    if number is None:
-        raise _bad_arguments(args[at], b"Could not convert argument to expected type")
-    return number
+    text = value_after(args, at)
+    try:
+        return parse_integer(text)
+    except ValueError:
+        raise _bad_arguments(args[at], b"Could not convert argument to expected type") from None
 
 
 def list_after(args: list[bytes], at: int) -> list[bytes]:
@@ -108,8 +109,10 @@ def _unsigned(args: list[bytes], at: int, if_absent: str) -> int:
     """Returns a negative number for an invalid argument."""
     if at + 1 == len(args):
         raise CommandError(if_absent)
-    number = parse_integer(args[at + 1])
-    return -1 if number is None else number
+    try:
+        return parse_integer(args[at + 1])
+    except ValueError:
+        return -1
 
 
 def _bad_arguments(name: bytes, reason: bytes) -> CommandError:
