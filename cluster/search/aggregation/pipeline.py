@@ -45,6 +45,8 @@ _DEFAULT_SORTED_ROWS = 10
 _GROUP_BYTES = 200
 """For a group, and again for the state of each of its reducers."""
 _MATCH_BYTES = 40
+_UNCOUNTED_BYTES = 128
+"""Only one row passes through at a time, so its small values need no accounting."""
 
 
 class Pipeline:
@@ -155,7 +157,7 @@ class Pipeline:
     def _matches(self, tree: Node, found: Found) -> Rows:
         """Ids differ between nodes, so the rows start in the order of their keys, or of a KNN's distances."""
         snapshot, request = self._snapshot, self._request
-        distances = found.distances.items()
+        distances = list(found.distances.items())
         score_of: dict[int, float] | float | None = None
         if request.adds_scores:
             score_of = yield from scores(snapshot, tree, found, found.ids, request.options.scorer)
@@ -164,7 +166,7 @@ class Pipeline:
             ids = found.distances[tree.distance_name]
         elif count := self._needed_matches(len(found.ids)):
             self._budget.hold(_MATCH_BYTES * count)
-            ids = yield from first_ids(snapshot.keys, found.ids, count, Order(snapshot.keys.__getitem__))
+            ids = yield from first_ids(snapshot.keys, found.ids, count, Order(None))
         for id_ in ids:
             row: Row = {ID: float(id_)}
             for name, by_id in distances:
@@ -195,12 +197,14 @@ class Pipeline:
                     size_bytes = 0
                     if (value := read(id_)) is not ABSENT:
                         row[name] = value
-                        budget.hold(size_bytes := size_of(value))
-                        row_bytes += size_bytes
+                        if (size_bytes := size_of(value)) > _UNCOUNTED_BYTES:
+                            budget.hold(size_bytes)
+                            row_bytes += size_bytes
                     if budget.should_yield(work + size_bytes // BYTES_PER_WORK):
                         yield None
             yield row
-            budget.free(row_bytes)
+            if row_bytes:
+                budget.free(row_bytes)
 
     def _load_all(self, rows: Rows, kept: set[bytes]) -> Rows:
         for row in rows:
@@ -236,8 +240,7 @@ class Pipeline:
             if row is None:
                 yield None
                 continue
-            values = tuple(map(identity, map(row.get, stage.names)))
-            for key in _combinations(values) if Items in map(type, values) else (values,):
+            for key in _group_keys(row, stage.names):
                 states = groups.get(key)
                 if states is None:
                     budget.hold(_GROUP_BYTES * (1 + len(reducers)) + sum(map(size_of, key)))
@@ -263,8 +266,14 @@ def _id_of(row: dict[bytes, Any]) -> int:
     return int(row[ID])
 
 
-def _combinations(values: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:
+def _group_keys(row: Row, names: list[bytes]) -> Iterable[tuple[Any, ...]]:
     """A row with lists belongs to a group for each combination of their elements."""
+    values, has_lists = [], False
+    for name in names:
+        values.append(identity(row.get(name)))
+        has_lists = has_lists or type(values[-1]) is Items
+    if not has_lists:
+        return (tuple(values),)
     choices = [(value or (None,)) if isinstance(value, Items) else (value,) for value in values]
     if math.prod(map(len, choices)) > MAX_ROWS:
         raise CommandError(f"A row may belong to at most {MAX_ROWS} groups")

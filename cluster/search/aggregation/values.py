@@ -19,6 +19,8 @@ ID: Any = object()
 """Until GROUPBY, a row has the id of its document under this key, which no name can equal."""
 
 _MAX_NUMBER_BYTES = 400
+_UNDERSCORE = ord("_")
+"""`in` finds an integer in bytes several times faster than a string."""
 _VALUE_BYTES = 72
 """An object's header, and its entry in a dict."""
 
@@ -68,7 +70,7 @@ def to_number(value: Value) -> float | None:
     if not isinstance(value, bytes) or len(value) > _MAX_NUMBER_BYTES:
         return None
     try:
-        return None if b"_" in value or value[-1:].isspace() else float(value or b"0")
+        return None if _UNDERSCORE in value or value[-1:].isspace() else float(value or b"0")
     except ValueError:
         return None
 

@@ -1,0 +1,7 @@
+cdef Py_ssize_t _MAX_NUMBER_BYTES, _VALUE_BYTES
+
+
+cpdef object size_of(object value)
+cpdef object to_number(object value)
+cpdef tuple order_of(object value)
+cpdef object identity(object value)
