@@ -11,6 +11,7 @@ cdef class Terms:
     cdef dict _postings
     cdef object _sorted, _expanded
     cdef long long _bytes, _bitmap_bytes, _additions
+    cdef readonly long long records
 
     cpdef add(self, object word, object id_)
     cdef _replace(self, object word, object ids)

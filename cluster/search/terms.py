@@ -39,7 +39,7 @@ class Terms:
     def __init__(self) -> None:
         self._postings: dict[bytes, Any] = {}
         self._sorted = SortedList()
-        self._bytes = self._bitmap_bytes = self._additions = 0
+        self._bytes = self._bitmap_bytes = self._additions = self.records = 0
         self._expanded: tuple[object, list[bytes]] | None = None
         """The last pattern with `_additions` at its start, and its words, which scores need again."""
 
@@ -56,10 +56,12 @@ class Terms:
             if id_ not in ids:
                 ids.add(id_)
                 self._bitmap_bytes += 2
+                self.records += 1
         elif ids is None:
             self._postings[word] = id_
             self._sorted.add(word)
             self._additions += 1
+            self.records += 1
             self._bytes += _WORD_BYTES + len(word)
         elif type(ids) is int:
             if ids != id_:
@@ -67,6 +69,7 @@ class Terms:
         elif not ids.endswith(last := _packed(id_)):
             self._postings[word] = ids + last
             self._bytes += 4
+            self.records += 1
             if len(ids) >= 4 * _MAX_ARRAY_IDS:
                 self._replace(word, self.postings(word))
 
@@ -76,6 +79,7 @@ class Terms:
         self._postings[word] = ids
 
     def _count(self, ids: Any, sign: int) -> None:
+        self.records += sign * (1 if type(ids) is int else len(ids) if type(ids) is BitMap else len(ids) // 4)
         if type(ids) is BitMap:
             self._bitmap_bytes += sign * (_BITMAP_BYTES + 2 * len(ids))
         elif type(ids) is not int:

@@ -73,6 +73,8 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
     sizes = [(field.kind, contents.fields[field.name].memory_bytes()) for field in schema.fields]
     word_bytes = 0 if contents.text is None else contents.text.vocabulary.memory_bytes()
     corpus_bytes = 0 if contents.text is None else contents.text.corpus.memory_bytes()
+    inverted_bytes = sum(size for kind, size in sizes if kind != "VECTOR") - corpus_bytes
+    records = sum(each.records() for each in contents.fields.values())
     items = {
         "index_name": schema.name,
         "index_options": [_simple(flag) for flag in sorted(schema.flags)],
@@ -81,7 +83,8 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         "num_docs": len(contents.live) - len(contents.hidden),
         "max_doc_id": len(contents.keys),
         "num_terms": 0 if contents.text is None else len(contents.text.vocabulary.numbers),
-        "inverted_sz_mb": (sum(size for kind, size in sizes if kind != "VECTOR") - corpus_bytes) / _MB,
+        "num_records": records,
+        "inverted_sz_mb": inverted_bytes / _MB,
         "vector_index_sz_mb": sum(size for kind, size in sizes if kind == "VECTOR") / _MB,
         "offset_vectors_sz_mb": (corpus_bytes - word_bytes) / _MB,
         "doc_table_size_mb": contents.table_bytes() / _MB,
@@ -91,6 +94,8 @@ def _info(ctx: Context, index: Index) -> Steps[Reply]:
         "text_overhead_sz_mb": word_bytes / _MB,
         "total_index_memory_sz_mb": index.memory_bytes() / _MB,
         "geoshapes_sz_mb": 0.0,
+        "records_per_doc_avg": records / max(1, len(contents.live)),
+        "bytes_per_record_avg": inverted_bytes / max(1, records),
         "hash_indexing_failures": contents.failures.count,
         "total_indexing_time": index.indexing_ns / 1e6,
         "indexing": int(index.is_building()),

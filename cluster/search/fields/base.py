@@ -39,6 +39,10 @@ class FieldIndex:
         """Estimates the memory in constant time."""
         raise NotImplementedError
 
+    def records(self) -> int:
+        """Counts the pairs of a document and a word, tag or number, until they are swept."""
+        return 0
+
     def bitmap_bytes(self) -> int:
         """Estimates the part of that which pyroaring takes from malloc, if it is more than a bit per id."""
         return 0

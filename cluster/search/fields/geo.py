@@ -56,6 +56,9 @@ class GeoIndex(FieldIndex):
     def sweep(self, dead: BitMap) -> Steps[None]:
         return self._order.sweep(dead)
 
+    def records(self) -> int:
+        return self._order.records()
+
     def bitmap_bytes(self) -> int:
         return self._order.bitmap_bytes()
 

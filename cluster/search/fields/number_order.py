@@ -97,6 +97,9 @@ class NumberOrder:
         self._replace(start, at + 1, blocks)
         return start + len(blocks)
 
+    def records(self) -> int:
+        return self._entries
+
     def bitmap_bytes(self) -> int:
         return self._entries * _ENTRY_BITMAP_BYTES
 

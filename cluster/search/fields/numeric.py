@@ -73,6 +73,9 @@ class NumericIndex(FieldIndex):
         del self.firsts[self.present.max() + 1 if self.present else 0 :]
         yield from self._order.sweep(dead)
 
+    def records(self) -> int:
+        return self._order.records()
+
     def bitmap_bytes(self) -> int:
         return self._order.bitmap_bytes()
 

@@ -54,6 +54,9 @@ class TagIndex(FieldIndex):
     def sweep(self, dead: BitMap) -> Steps[None]:
         return self.terms.sweep(dead)
 
+    def records(self) -> int:
+        return self.terms.records
+
     def bitmap_bytes(self) -> int:
         return self.terms.bitmap_bytes()
 

@@ -55,6 +55,9 @@ class TextField(FieldIndex):
         yield from self.terms.sweep(dead, self._corpus.release_word)
         self._corpus.vocabulary.shrink()
 
+    def records(self) -> int:
+        return self.terms.records
+
     def bitmap_bytes(self) -> int:
         return self.terms.bitmap_bytes()
 

@@ -184,3 +184,16 @@ def test_ft_info_adds_up_the_sizes_and_counts_the_sweeps(local, jobs):
     sizes = [float(size) for name, size in info.items() if name.endswith(b"_mb")]
     assert min(sizes) >= 0 and sum(sizes) == pytest.approx(total, abs=0.001)
     assert float(info[b"gc_stats"][1]) > 0 and float(info[b"gc_stats"][5]) == 1
+
+
+def test_ft_info_counts_the_records(local, jobs):
+    create(local, "SCHEMA t TEXT g TAG n NUMERIC p GEO")
+    for n in range(100):
+        local.call("HSET", n, "t", f"all all w{n}", "g", n % 9, "n", n, "p", "1,1")
+    for records in (500, 50):
+        info = local.call("FT.INFO", "i")
+        assert info[info.index(b"num_records") + 1] == records
+        local.call("DEL", *range(90))
+        local.server.search.tick()
+        while jobs:
+            list(jobs.pop())
