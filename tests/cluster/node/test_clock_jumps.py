@@ -17,6 +17,7 @@ WALL_CLOCK_READERS = (
     *("store/", "commands/expirations", "commands/hashes/", "commands/keys/", "commands/streams/"),
     *("engine/cron", "engine/eviction", "server/context", "server/ttl_samples"),
     *("node/migration/keys/migrate", "search/index", "search/snapshot"),
+    *("search/catalog", "search/aggregation/replies"),
     # Timestamps in replies, logs and files
     *("commands/server/", "engine/executor", "server/acl_errors", "server/aof_buffer", "server/server"),
     *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/"),
