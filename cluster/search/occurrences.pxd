@@ -21,8 +21,8 @@ cdef class Section:
 @cython.no_gc
 cdef class Part:
     cdef readonly list children
-    cdef public Py_ssize_t needed, count, rank, words
-    cdef public double weight, idf, top_idf
+    cdef public Py_ssize_t needed, count, rank, words, bits
+    cdef public double weight, idf, common_idf
     cdef public tuple fields
     cdef public bint is_stem
     cdef public Part pattern
@@ -42,9 +42,10 @@ cdef class Part:
 cdef class Reader:
     cdef list _sequences, _lengths
     cdef dict _wanted
+    cdef public object unbounded
     cdef bytearray _filter, _summaries
     cdef public bint needs_positions, is_for_scores
-    cdef Py_ssize_t watched, work, _positions, _fetched, hopeless_length, _watched_bits
+    cdef Py_ssize_t watched, work, _positions, _fetched, hopeless_length, hopeful_bits
 
     cpdef watch(self, Py_ssize_t number, Part part)
     @cython.locals(data=Data, at=Py_ssize_t, frequent=int)

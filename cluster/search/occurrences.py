@@ -67,8 +67,10 @@ class Part:
         self.pattern: Part | None = None
         """The pattern that a word comes from, which takes on the state of its word with the lowest `rank`."""
         self.rank = 0
-        self.words, self.top_idf = 0, 0.0
-        """How many words add to `frequency`, and the highest idf that a pattern can take on."""
+        self.words = self.bits = 0
+        """How many words add to `frequency`, and their bits in a summary."""
+        self.common_idf = 0.0
+        """For a pattern, this, `words` and `bits` are those of its commonest word."""
 
     def matches(self, id_: int) -> bool:
         """Whether the document that was read last matches. It also sets `found_in`, here and below.
@@ -102,9 +104,11 @@ class Reader:
         self, sequences: list[bytes], lengths: list[int], summaries: bytearray, sections: dict[int, Section]
     ) -> None:
         self._sequences, self._lengths, self._summaries = sequences, lengths, summaries
-        self._watched_bits = 0
+        self.unbounded: BitMap | None = None
+        """The documents with another word of a pattern than its commonest."""
+        self.hopeful_bits = 0
         self.hopeless_length = 256
-        """From this length on, a document needs a frequency above 1 to be among the best."""
+        """From this length on, a document needs one of those bits to be among the best."""
         self._wanted: dict[int, Any] = {GAP: _NO_SECTION, **sections}
         """By number, a section or the parts that look for a word."""
         self._filter = bytearray()
@@ -122,7 +126,7 @@ class Reader:
                 self._filter[mark & 0xFFF] = 1
         self._wanted.setdefault(number, []).append(part)
         self._filter[number & 0xFFF] = 1
-        self._watched_bits |= 1 << number % 24
+        part.bits |= 1 << number % 24
         part.words += 1
         self.watched += 1
         if self.watched > MAX_QUERY_WORDS:
@@ -141,7 +145,7 @@ class Reader:
             return False
         data, at = self._summaries, 4 * id_
         frequent = data[at + 1] | data[at + 2] << 8 | data[at + 3] << 16
-        return data[at] >= self.hopeless_length and not frequent & self._watched_bits
+        return data[at] >= self.hopeless_length and not frequent & self.hopeful_bits
 
     def id_at(self, ids: Sequence[int], at: int) -> int:
         """Returns `ids[at]`. It touches the next documents in one loop, where cache misses overlap."""

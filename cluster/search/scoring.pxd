@@ -18,15 +18,16 @@ cdef class _Scoring:
     cdef Corpus _corpus
     cdef Reader _reader
     cdef int _scorer
-    cdef Py_ssize_t _documents, _parts, _hopeful_length
+    cdef Py_ssize_t _documents, _parts, _hopeful_length, _bounded_from
     cdef double _average, _factor, _share, _damping, _floor
     cdef list _highest
     cdef bint _varies
 
+    cdef _ordered_ids(self)
     @cython.locals(at=Py_ssize_t, id_=Py_ssize_t)
     cdef Py_ssize_t _step(self, Part root, Ids ids, Py_ssize_t start, dict by_id) except -1
     @cython.locals(score=double, length=Py_ssize_t)
-    cdef _rank(self, Part root, Py_ssize_t id_, dict by_id)
+    cdef _rank(self, Part root, Py_ssize_t id_, dict by_id, bint is_bounded)
     @cython.locals(child=Part, frequency=double, total=double)
     cdef double _ceiling(self, Part part, double damping) except? -1
     cdef double _damping_at(self, double length) except? -1

@@ -68,7 +68,7 @@ class _Scoring:
         self._factor = _single(snapshot.schema.score)
         self._share = LENGTH_SHARE
         self._damping = _K1 * (0.5 + 0.5 * self._average) if scorer == _BM25 else _K1
-        self._parts = 0
+        self._parts = self._bounded_from = 0
         self._highest, self._floor = [0.0] * best if best < len(ids) else [], 0.0
         """A heap of the best scores so far, and the lowest of them."""
         self._hopeful_length = -1
@@ -83,24 +83,32 @@ class _Scoring:
             if not score or not self._average or self._scorer in (_BM25, _DISMAX):
                 return score
         by_id: dict[int, float] = {}
-        ids, at = self._ids.to_array(), 0
+        ids, at = self._ordered_ids(), 0
         while (at := self._step(root, ids, at, by_id)) < len(ids):
             yield
         if self._highest and len(by_id) < _PRUNED_MAX:
             return {id_: score for id_, score in by_id.items() if score >= self._floor}
         return by_id
 
+    def _ordered_ids(self) -> Sequence[int]:
+        """Those to which the ceiling does not apply come first. Their rare words raise the floor early."""
+        if self._reader.unbounded is None or not self._highest:
+            return self._ids.to_array()
+        first = self._ids & self._reader.unbounded
+        self._bounded_from = len(first)
+        return first.to_array() + (self._ids - first).to_array()
+
     def _step(self, root: Part, ids: Sequence[int], start: int, by_id: dict[int, float]) -> int:
         """Returns the position in `ids` at which the next step starts."""
         for at in range(start, len(ids)):
             id_ = self._reader.id_at(ids, at)
             if not self._reader.is_hopeless(id_):
-                self._rank(root, id_, by_id)
+                self._rank(root, id_, by_id, is_bounded=at >= self._bounded_from)
             if self._reader.ends_step():
                 return at + 1
         return len(ids)
 
-    def _rank(self, root: Part, id_: int, by_id: dict[int, float]) -> None:
+    def _rank(self, root: Part, id_: int, by_id: dict[int, float], is_bounded: bool) -> None:
         score = self._score(root, id_)
         self._reader.work += 3 * self._parts
         if score >= self._floor:
@@ -108,7 +116,7 @@ class _Scoring:
             if score > self._floor and self._highest:
                 heapreplace(self._highest, score)
                 self._floor, self._hopeful_length = self._highest[0], -1
-        elif self._scorer == _BM25STD and self._average:
+        elif is_bounded and self._scorer == _BM25STD and self._average:
             length = self._corpus.length(id_)
             if self._hopeful_length < length < self._reader.hopeless_length:
                 # The margin exceeds any rounding error.
@@ -118,13 +126,14 @@ class _Scoring:
                     self._hopeful_length = length
 
     def _ceiling(self, part: Part, damping: float) -> float:
-        """Returns a bound on _sum() for BM25STD, if no word has a frequency above 1."""
+        """Returns a bound on _sum() for BM25STD, and sets the bits with which a document can exceed it."""
         total = 0.0
         for child in part.children:
             total += self._ceiling(child, damping)
         if not part.children:
+            self._reader.hopeful_bits |= part.bits
             frequency = part.words if part.needed else 1
-            total = max(part.idf, part.top_idf) * frequency * _K1_PLUS_1 / (frequency + damping)
+            total = (part.common_idf or part.idf) * frequency * _K1_PLUS_1 / (frequency + damping)
         return part.weight * total
 
     def _damping_at(self, length: float) -> float:

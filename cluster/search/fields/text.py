@@ -123,14 +123,23 @@ class TextIndex:
         expanded: list[bytes] = []
         for field in self._fields_of(term):
             expanded += yield from field.terms.expand(_folded(term.pattern))
-        for rank, (word, _) in enumerate(groupby(sorted(expanded)), 1):
+        expanded, commonest = [word for word, _ in groupby(sorted(expanded))], None
+        for rank, word in enumerate(expanded, 1):
             if weigh is None:
                 self.corpus.watch(reader, (word,), whole)
             else:
                 part = self._word_part(whole, (word,), is_stem=False, reader=reader, weigh=weigh)
                 part.pattern, part.rank = whole, rank
-                whole.words, whole.top_idf = 1, max(whole.top_idf, part.idf)
+                if commonest is None or part.count > commonest.count:
+                    commonest = part
             if not rank % _WORDS_PER_STEP:
+                yield
+        if commonest is not None:
+            whole.common_idf, whole.words, whole.bits = commonest.idf, commonest.words, commonest.bits
+            del expanded[commonest.rank - 1]
+            for field in self._fields_of(term):
+                ids = yield from field.terms.union(expanded)
+                reader.unbounded = ids if reader.unbounded is None else reader.unbounded | ids
                 yield
         return whole
 

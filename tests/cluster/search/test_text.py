@@ -147,7 +147,7 @@ def test_a_page_is_the_start_of_the_whole_ranking(weight):
         body, title = (" ".join(rng.choices(words, k=rng.randint(0, most))) for most in (20, 3))
         local.call("HSET", rng.randrange(400), "t", body, "u", title, "g", number % 3)
     others = ("*", "ru*", "w1*", "red fox", "red|fox", "@u:fox", "fox ~red", "fox -red", "@g:{0|1} w3")
-    for query in (*words, *others, "(fox)=>{$weight:5}|@g:{1}"):
+    for query in (*words, *others, "fo*", "@u:r*", "ru*|w2*", "ru* red", "(fox)=>{$weight:5}|@g:{1}"):
         request = ("FT.SEARCH", "i", query, "NOCONTENT", "WITHSCORES", "LIMIT", 0)
         whole = local.call(*request, 400)
         for count in (1, 3, 10):
