@@ -67,6 +67,9 @@ class Passwords(Protocol):
     def accepted(self) -> list[bytes] | None:
         """Returns those that admit a node: [] if it needs none, and None while this node cannot tell."""
 
+    def accepted_for_tunnels(self) -> list[bytes] | None:
+        """The same for a member that acts for users. Joining a cluster that is managed by hand needs none."""
+
 
 @dataclass(slots=True)
 class Settings:

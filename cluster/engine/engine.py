@@ -25,9 +25,8 @@ from starling.cluster.engine.library_commands import record_effects
 from starling.cluster.engine.lost_slots import LostSlots
 from starling.cluster.engine.propagate import Propagation, WriteObserver
 from starling.cluster.engine.routed import (
-    CONTROL,
     ENTRY_CHECKS,
-    FIND_SCRIPTS,
+    FROM_ENTRY_NODE,
     STREAM_CHECKS,
     control,
     mark_rejection,
@@ -186,7 +185,7 @@ class Engine:
         """
         if session.kind is _REPLICA and self._serve_ack(session, argv):
             return NO_REPLY
-        if session.origin.stream is not None and argv[0] in (CONTROL, FIND_SCRIPTS):
+        if session.origin.stream is not None and argv[0] in FROM_ENTRY_NODE:
             return control(self._server, session, session.origin.stream, argv)
         if session.has_deferred_pushes:
             self._server.tracking.send_deferred()

@@ -163,5 +163,8 @@ def _is_plain(session: Session) -> bool:
         and session.replies_on
         and session.kind is _NORMAL
         and not (session.asking or session.skips_next or session.monitors or session.has_deferred_pushes)
-        and (session.stream is None or not (session.stream.halt or session.stream.slots))
+        and (
+            session.stream is None
+            or not (session.stream.halt or session.stream.slots or session.stream.is_for_search)
+        )
     )

@@ -11,10 +11,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from starling.cluster.core.core import Core
 from starling.cluster.engine import checks
 from starling.cluster.engine.checks import PASS, Check, Request
 from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.scripting.scripts import CachedScript, ScriptError
+from starling.cluster.server.index_definitions import OFFER, consider_offer
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.session.waiters import Waiter
@@ -37,11 +39,14 @@ SCRIPT: Final = b"script"
 """Caches a script. The arguments are those of script_fields()."""
 SLOTS: Final = b"slots"
 """Allows requests only while this node serves exactly the slots in a hexadecimal bitmap."""
+NOTE: Final = b"note"
+"""Leaves its arguments for the handler of the next request."""
 
 FIND_SCRIPTS: Final = b"(scripts)"
 """Asks for script_fields() of the cached scripts among some SHA-1s. Unlike SCRIPT SHOW, it needs no
 permission, because the client never sees the reply. Earlier releases answer with an error.
 """
+FROM_ENTRY_NODE: Final = (CONTROL, FIND_SCRIPTS, OFFER)
 
 SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))
 SCRIPT_LEFT_SLOT: Final = (
@@ -54,7 +59,16 @@ _TEMPORARY: Final = (
     checks.READ_ONLY,
 )
 _BEHIND: Final = b"TRYAGAIN An earlier request was not executed"
+_PROTECTED: Final = ErrorReply(
+    b"DENIED The key's node is in protected mode. Set a password, or protected-mode no"
+)
+_ONLY_SEARCH: Final = ErrorReply(b"TRYAGAIN The key's node knows of no standalone-port in this cluster")
 _OTHER_SLOTS: Final = ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
+
+
+def routes_clients(core: Core) -> bool:
+    has_port = any(peer.standalone_ports.for_writes(by_tls=False) for peer in core.peers.values())
+    return has_port and core.management.is_managed
 
 
 def session_fields(server: Server, session: Session) -> list[bytes]:
@@ -67,12 +81,17 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
 
 
 def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
-    """Applies a CONTROL message, or answers FIND_SCRIPTS."""
+    """Applies a CONTROL message, or answers FIND_SCRIPTS or OFFER."""
+    if argv[0] == OFFER:
+        is_denied = server.is_protected() and not stream.is_local
+        return _PROTECTED if is_denied else consider_offer(server, argv[1])
     if argv[0] == FIND_SCRIPTS:
         found = () if stream.halt else filter(None, map(server.scripting.scripts.find, argv[1:]))
         return [[script.name, *script_fields(server, script)] for script in found]
     kind = argv[1]
-    if kind == RESUME:
+    if kind == NOTE:
+        stream.note = argv[2:]
+    elif kind == RESUME:
         _resume(server, session, stream, argv[2:])
     elif kind == UNWATCH:
         server.watches.forget(session)
@@ -113,7 +132,7 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
     elif is_login and not user.enabled and b"D" not in flags:
         stream.halt = b"NOPERM This user is disabled on the key's node"
     elif not stream.user and server.is_protected() and not stream.is_local:
-        stream.halt = b"DENIED The key's node is in protected mode. Set a password, or protected-mode no"
+        stream.halt = _PROTECTED
     else:
         stream.halt, stream.user = b"", name
         server.authenticate(session, user)
@@ -140,6 +159,11 @@ def _check_stream(server: Server, request: Request) -> Reply:
     assert stream is not None and core is not None
     if stream.halt:
         return ErrorReply(stream.halt)
+    if stream.is_for_search and request.entry.spec.group == "search":
+        return PASS
+    if stream.is_for_search and not routes_clients(core):
+        return _ONLY_SEARCH
+    stream.is_for_search = False
     if not stream.slots:
         return PASS
     if core.migrating or core.importing:

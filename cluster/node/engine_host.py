@@ -24,10 +24,12 @@ from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import World
 from starling.cluster.server.host import BusLink, Migration, SocketState, Startup, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import Migrator
+from starling.cluster.server.node_calls import NodeCalls
 from starling.cluster.server.server import Server
 from starling.cluster.server.shared.files import FileReport
 from starling.cluster.session.session import Session
@@ -206,6 +208,11 @@ class NodeEngineHost:
     @property
     def migrations(self) -> Migrator:
         return self._cluster.migrations
+
+    def call_nodes(self, session: Session, calls: NodeCalls, done: Callable[[], None]) -> None:
+        port = self._cluster.standalone
+        assert isinstance(port, RoutingPort)
+        port.call_nodes(session, calls, done)
 
     def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
         self._cluster.autopilot.change(change, done)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from starling.cluster.search.aggregation.cursors import Cursors
@@ -14,6 +15,7 @@ from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.cluster.store.observer import KeyObserver
 from starling.cluster.store.slot_tables import END_OF_TIME_MS
 from starling.cluster.store.table import Slot
+from starling.protocol.search_definitions import NO_STAMP, Definitions, Stamp
 
 if TYPE_CHECKING:
     from starling.cluster.search.index import Index
@@ -45,6 +47,10 @@ class Catalog(KeyObserver):
         self.postponed: list[Callable[[], None]] = []
         """Each is called once, by the next tick or drop."""
         self._requests: dict[bytes, list[list[bytes]]] = {}
+        self.stamp = NO_STAMP
+        self._definitions: Definitions | None = None
+        self.visible_slots = -1, 0
+        """In a sharded cluster, a count of the core's inputs, and the slots that then had documents."""
         self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
         """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
         self._active: dict[Index, None] = {}
@@ -69,6 +75,7 @@ class Catalog(KeyObserver):
         from starling.cluster.search.index import Index
 
         index = self.indexes[schema.name] = Index(schema, self._environment, self._active)
+        self._definitions = None
         self._requests[schema.name] = [[b"FT.CREATE", schema.name, *args]]
         for prefix in dict.fromkeys(schema.prefixes):
             self._by_prefix.setdefault(len(prefix), {}).setdefault(prefix, []).append(index)
@@ -77,11 +84,23 @@ class Catalog(KeyObserver):
 
     def alter(self, schema: Schema, args: Sequence[bytes]) -> None:
         self.indexes[schema.name].rebuild(schema)
+        self._definitions = None
         # One FT.CREATE could not say the same: a field named "weight" would be an option of the one before.
         self._requests[schema.name].append([b"FT.ALTER", schema.name, *args])
         self._resume()
 
+    def set_alias(self, alias: bytes, index: Index | None) -> None:
+        self._definitions = None
+        if index is None:
+            del self.aliases[alias]
+        else:
+            self.aliases[alias] = index
+
+    def set_stamp(self, stamp: Stamp) -> None:
+        self.stamp, self._definitions = stamp, None
+
     def drop(self, index: Index) -> None:
+        self._definitions = None
         del self.indexes[index.schema.name], self._requests[index.schema.name]
         self.aliases = {alias: each for alias, each in self.aliases.items() if each is not index}
         for prefix in set(index.schema.prefixes):
@@ -100,24 +119,44 @@ class Catalog(KeyObserver):
         self._call_postponed()
 
     def clear(self) -> None:
-        self.aliases = {}
-        for index in list(self.indexes.values()):
-            self.drop(index)
+        self.adopt(Definitions([]))
+
+    def definitions(self) -> Definitions:
+        if self._definitions is None:
+            self._definitions = Definitions(self.commands(), self.stamp)
+        return self._definitions
+
+    def schema_of(self, requests: list[list[bytes]]) -> Schema:
+        """Takes the requests of one index, which this node need not have."""
+        from starling.cluster.search.definitions import altered_schema, parse_schema
+
+        _, name, *args = requests[0]
+        if self._requests.get(name) == requests:
+            return self.indexes[name].schema
+        schema = parse_schema(name, args)
+        for request in requests[1:]:
+            schema = altered_schema(schema, request[2:])
+        return schema
 
     def commands(self) -> list[list[bytes]]:
         """Returns the FT.CREATE, FT.ALTER and FT.ALIASADD requests that recreate all definitions."""
         aliases = [[b"FT.ALIASADD", alias, index.schema.name] for alias, index in self.aliases.items()]
         return [list(request) for each in self._requests.values() for request in each] + aliases
 
-    def replace(self, commands: Iterable[Sequence[bytes]]) -> None:
-        """Adopts what commands() returned. It applies all valid requests before it raises CommandError."""
-        self.clear()
-        errors = []
-        for request in commands:
+    def adopt(self, definitions: Definitions) -> None:
+        """Keeps the indexes that are the same. Applies all valid requests before it raises CommandError."""
+        self.aliases, errors = {}, []
+        for name, index in list(self.indexes.items()):
+            if self._requests[name] != definitions.indexes.get(name, [])[: len(self._requests[name])]:
+                self.drop(index)
+        new = [each[len(self._requests.get(name, ())) :] for name, each in definitions.indexes.items()]
+        for request in chain(*new, ([b"FT.ALIASADD", *each] for each in definitions.aliases.items())):
             try:
                 self._apply(request)
             except CommandError as error:
                 errors.append(error)
+        self._requests = {name: self._requests[name] for name in definitions.indexes if name in self.indexes}
+        self.set_stamp(definitions.stamp)
         if errors:
             raise errors[0]
 
@@ -130,7 +169,7 @@ class Catalog(KeyObserver):
             case [b"FT.ALTER", name, *args] if name in self.indexes:
                 self.alter(altered_schema(self.indexes[name].schema, args), args)
             case [b"FT.ALIASADD", alias, name] if name in self.indexes:
-                self.aliases[alias] = self.indexes[name]
+                self.set_alias(alias, self.indexes[name])
             case _:
                 raise CommandError("Invalid index definition")
 

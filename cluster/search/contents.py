@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from importlib import import_module
 from sys import getsizeof
@@ -90,6 +90,9 @@ class Contents:
         self.failures = Failures()
         self.field_failures = {name: Failures() for name in self.fields}
         self._key_bytes = 0
+
+    def ids_of(self, keys: Iterable[bytes]) -> BitMap:
+        return BitMap([id_ for id_ in map(self.ids.get, keys) if id_ is not None])
 
     def _field_index(self, field: Field) -> FieldIndex:
         if self.text is not None and field.kind == "TEXT":

@@ -93,12 +93,9 @@ class Context:
 
     def flushed(self, database: Keyspace, count: int) -> None:
         """Records that a database with `count` keys has been emptied: counts them as changes since the last
-        save, and notifies the clients that watch its keys or are blocked on them. Its indexes are dropped.
+        save, and notifies the clients that watch its keys or are blocked on them.
         """
         self.server.dirty += count
-        if database.index == 0:
-            self.server.dirty += len(self.server.search.indexes)
-            self.server.search.clear()
         self.database_replaced(database)
 
     def database_replaced(self, database: Keyspace) -> None:

@@ -9,6 +9,7 @@ from typing import NamedTuple, Protocol
 
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import Migrator
+from starling.cluster.server.node_calls import NodeCalls
 from starling.cluster.server.shared.files import FileReport
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.autopilot_state import Change
@@ -175,6 +176,9 @@ class Host(Protocol):
     @property
     def migrations(self) -> Migrator:
         """The node's atomic slot migrations. Available only in cluster mode."""
+
+    def call_nodes(self, session: Session, calls: NodeCalls, done: Callable[[], None]) -> None:
+        """Runs requests as a blocked client's user. Calls `done` once each has a reply or an obstacle."""
 
     def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
         """Asks the coordinator of a self-managing cluster for a change. Within 5 s, `done` receives an error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -24,6 +25,10 @@ class StreamState:
     """Whether the client and the entry node are both on this machine."""
     is_loopback: bool
     """Whether this node is the entry node too, and so has another session for the client."""
+    is_for_search: bool = True
+    """Whether only FT commands have run. Others need a cluster that uses standalone-port."""
+    note: Sequence[bytes] = ()
+    """What the entry node's handler has added to the next request."""
     halt: bytes = b"TRYAGAIN The stream has not begun"
     """The error for all requests, or nothing."""
     slots: int = 0

@@ -10,6 +10,7 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import integer_between
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import is_first_shard
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
@@ -32,7 +33,7 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
         case [b"START"]:
             if not stage.name and (server.stored_count() or server.scripting.libraries.has_unshared()):
                 raise CommandError("ERR The cluster has keys or functions")
-            if not stage.name and server.search:
+            if not stage.name and server.search and is_first_shard(server):
                 raise CommandError("ERR The cluster has search indexes, which an import would drop")
             if server.slot_state.marks or (server.core and server.core.slot_map.own_migrations):
                 raise CommandError("TRYAGAIN Slots are being migrated")

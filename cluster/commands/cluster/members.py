@@ -26,6 +26,7 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import forget_definitions
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.options import BUS_PORT_OFFSET
@@ -154,6 +155,8 @@ def cluster_reset(ctx: Context, *args: bytes) -> Reply:
     if was_replica:
         # The keys were a copy of the former primary's data, so drop them.
         ctx.server.drop_all_keys()
+    elif ctx.server.is_sharded:
+        forget_definitions(ctx.server)
     return reply
 
 

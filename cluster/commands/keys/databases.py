@@ -8,6 +8,7 @@ from starling.cluster.commands.arguments import check_flush_mode
 from starling.cluster.commands.keys.generic import database, database_index, use_other_database
 from starling.cluster.commands.keys.listing import EVERY_SHARD
 from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import drop_after_flush
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX
@@ -63,6 +64,8 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], args: tuple[bytes, ...])
         old = each.detach_all()
         if mode == b"ASYNC" or (not mode and ctx.server.options.lazyfree_lazy_user_flush):
             ctx.server.lazy_free.add_databases([old])
+        if each.index == 0:
+            drop_after_flush(ctx.server)
         ctx.flushed(each, count)
 
 

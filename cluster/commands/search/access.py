@@ -27,24 +27,15 @@ __all__ = [
     "check_access",
     "find_index",
     "may_access",
-    "refuse_shards",
     "run_query",
     "run_steps",
     "search_command",
 ]
 
-SHARDED: Final = (
-    "ERR Search is not available in a sharded cluster. Use an unsharded cluster or a standalone node"
-)
 NO_PERMISSION: Final = "NOPERM User does not have the required permissions to query the index"
 DROPPED: Final = "ERR The index was dropped or replaced while the query ran"
 
 search_command = partial(command, group="search", since="8.0.0")
-
-
-def refuse_shards(ctx: Context) -> None:
-    if ctx.server.is_sharded:
-        raise CommandError(SHARDED)
 
 
 def may_access(ctx: Context, schema: Schema, *, deletes: bool = False) -> bool:
@@ -71,7 +62,6 @@ def check_access(ctx: Context, schema: Schema, *, deletes: bool = False) -> None
 
 def find_index(ctx: Context, name: bytes, missing: bytes) -> Index:
     """Returns the index with this name or alias, if the client may read it. `missing` is the whole error."""
-    refuse_shards(ctx)
     index = ctx.server.search.find(name)
     if index is None:
         raise CommandError(missing)
@@ -81,7 +71,6 @@ def find_index(ctx: Context, name: bytes, missing: bytes) -> Index:
 
 def before_change(ctx: Context, schema: Schema, *, drops: bool = False, deletes: bool = False) -> None:
     """Call it before a change to a definition. `drops` is for FT.DROPINDEX, and `deletes` for its DD."""
-    refuse_shards(ctx)
     check_access(ctx, schema, deletes=deletes)
     if drops:  # An older node must not prevent this, since it is not synced until the last index is gone.
         record_feature(ctx.server, Capability.SEARCH.value)

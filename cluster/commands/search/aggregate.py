@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from starling.cluster.commands.search.access import (
     check_access,
     find_index,
-    refuse_shards,
     run_query,
     run_steps,
     search_command,
@@ -83,7 +82,6 @@ def ft_cursor_del(ctx: Context, _name: bytes, text: bytes) -> Reply:
 
 def _find_cursor(ctx: Context, text: bytes, missing: str) -> tuple[int, Cursor]:
     """As in Redis, the id alone finds the cursor. So its own index decides the access, not the named one."""
-    refuse_shards(ctx)
     id_ = parse_integer(text)
     if id_ is None:
         raise CommandError("Bad cursor ID")

@@ -37,12 +37,18 @@ def delete_documents(ctx: Context, index: Index, finish: Callable[[], Commands])
     server = ctx.server
     count = len(ctx.db) if index.is_building() else len(index.contents.live)
     if count > ATOMIC_KEYS_MAX and ctx.session.kind is not Kind.PRIMARY and not server.runner.is_nested():
-        _Deletion(ctx, index, finish).schedule()
-        return LATER
+        return delete_in_steps(ctx, index, finish, lambda: OK)
     snapshot = index.snapshot()
     keys = [snapshot.keys[id_] for id_ in snapshot.live]
     ctx.propagate_instead(finish() + _delete(server, keys, ctx.session))
     return OK
+
+
+def delete_in_steps(
+    ctx: Context, index: Index, finish: Callable[[], Commands], result: Callable[[], Reply]
+) -> Reply:
+    _Deletion(ctx, index, finish, result).schedule()
+    return LATER
 
 
 def _delete(server: Server, keys: Iterable[bytes], by: Session | None) -> Commands:
@@ -59,9 +65,11 @@ def _delete(server: Server, keys: Iterable[bytes], by: Session | None) -> Comman
 class _Deletion:
     """It goes on if its client leaves, as an atomic command would."""
 
-    def __init__(self, ctx: Context, index: Index, finish: Callable[[], Commands]) -> None:
+    def __init__(
+        self, ctx: Context, index: Index, finish: Callable[[], Commands], result: Callable[[], Reply]
+    ) -> None:
         self._server = server = ctx.server
-        self._index, self._finish = index, finish
+        self._index, self._finish, self._result = index, finish, result
         self._primary = server.replication.primary
         self._batches = index.keys_to_delete()
         next(self._batches)
@@ -87,7 +95,7 @@ class _Deletion:
             yield
         self._batches.close()
         if waiter.session.waiting is waiter:
-            server.statistics.of(waiter.session.last_command).failed_calls += reply is not OK
+            server.statistics.of(waiter.session.last_command).failed_calls += type(reply) is ErrorReply
             waiter.timeout_reply = lambda: reply
             server.runner.end_wait(waiter)
 
@@ -105,4 +113,4 @@ class _Deletion:
         except Exception:
             return server.internal_error(self._waiter.argv[0])
         self._waiter.session.write_offset = replication.offset  # For WAIT and write acks.
-        return OK if keys is None else LATER
+        return self._result() if keys is None else LATER

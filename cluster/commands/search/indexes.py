@@ -5,27 +5,62 @@ As in Redis, they are propagated in forms that do nothing if their work is alrea
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any
 
 from starling.cluster.commands.search.access import (
     before_change,
     check_access,
     find_index,
-    refuse_shards,
     search_command,
 )
 from starling.cluster.commands.search.deletion import delete_documents
+from starling.cluster.commands.search.shards.changes import change_everywhere
 from starling.cluster.server.context import Context
+from starling.cluster.server.features import use_feature
+from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import OK, Reply
+from starling.protocol.search_definitions import Definitions
 
 if TYPE_CHECKING:
     from starling.cluster.search.index import Index
 
-_adding = partial(search_command, flags="WRITE DENYOOM", complexity="O(1)")
-_removing = partial(search_command, flags="WRITE", complexity="O(1)")
+Handler = Callable[..., Reply]
+
+
+def _changing(
+    *declaration: str, deletes: Callable[[Context], bool] | None = None, **details: Any
+) -> Callable[[Handler], Handler]:
+    """Declares a command whose handler changes this node. A sharded cluster runs it on its first shard."""
+
+    def declare(handler: Handler) -> Handler:
+        @wraps(handler)
+        def on_any_node(ctx: Context, *args: bytes) -> Reply:
+            if not ctx.server.is_sharded:
+                return handler(ctx, *args)
+            return change_everywhere(
+                ctx, partial(handler, ctx, *args), deletes=bool(deletes and deletes(ctx))
+            )
+
+        search_command(*declaration, **details)(on_any_node)
+        return handler
+
+    return declare
+
+
+def _has_dd(ctx: Context) -> bool:
+    return _drop_option(ctx, b"DD") == b"DD"
+
+
+def _lacks_keepdocs(ctx: Context) -> bool:
+    return not _drop_option(ctx, b"KEEPDOCS")
+
+
+_adding = partial(_changing, flags="WRITE DENYOOM", complexity="O(1)")
+_removing = partial(_changing, flags="WRITE", complexity="O(1)")
 _building = partial(_adding, complexity="O(K) for K fields, and O(N) in the background for N keys")
 _dropping = partial(_removing, acl="DANGEROUS", complexity="O(1), or O(N) to delete N documents")
 
@@ -60,7 +95,6 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
     """Creates an index of the hashes or JSON documents whose keys have certain prefixes."""
     from starling.cluster.search.definitions import parse_schema
 
-    refuse_shards(ctx)
     if ctx.db.index:
         raise CommandError("Cannot create index on db != 0")
     if name in ctx.server.search.indexes:
@@ -101,32 +135,33 @@ def _alter(ctx: Context, name: bytes, args: Sequence[bytes], *, if_new: bool) ->
     return _changed(ctx, [b"FT._ALTERIFNX", schema.name, *args])
 
 
-@_dropping("FT.DROPINDEX", "index [DD]")
-def drop_index(ctx: Context, name: bytes, *args: bytes) -> Reply:
+@_dropping("FT.DROPINDEX", "index [DD]", deletes=_has_dd)
+def drop_index(ctx: Context, name: bytes, *_args: bytes) -> Reply:
     """Deletes an index, and with DD its documents too."""
-    return _drop(ctx, name, deletes=_drop_option(ctx, args, b"DD") == b"DD")
+    return _drop(ctx, name, deletes=_has_dd(ctx))
 
 
-@_dropping("FT._DROPINDEXIFX", "index [DD]")
+@_dropping("FT._DROPINDEXIFX", "index [DD]", deletes=_has_dd)
 def drop_index_if_exists(ctx: Context, name: bytes, *args: bytes) -> Reply:
     """An internal command that runs FT.DROPINDEX if the index exists."""
     return drop_index(ctx, name, *args) if ctx.server.search.find(name) else OK
 
 
-@_dropping("FT.DROP", "index [KEEPDOCS]")
-def drop(ctx: Context, name: bytes, *args: bytes) -> Reply:
+@_dropping("FT.DROP", "index [KEEPDOCS]", deletes=_lacks_keepdocs)
+def drop(ctx: Context, name: bytes, *_args: bytes) -> Reply:
     """Deletes an index, and without KEEPDOCS its documents too."""
-    return _drop(ctx, name, deletes=not _drop_option(ctx, args, b"KEEPDOCS"))
+    return _drop(ctx, name, deletes=_lacks_keepdocs(ctx))
 
 
-@_dropping("FT._DROPIFX", "index [KEEPDOCS]")
+@_dropping("FT._DROPIFX", "index [KEEPDOCS]", deletes=_lacks_keepdocs)
 def drop_if_exists(ctx: Context, name: bytes, *args: bytes) -> Reply:
     """An internal command that runs FT.DROP if the index exists."""
     return drop(ctx, name, *args) if ctx.server.search.find(name) else OK
 
 
-def _drop_option(ctx: Context, args: Sequence[bytes], known: bytes) -> bytes:
+def _drop_option(ctx: Context, known: bytes) -> bytes:
     """Returns the option, or b"". Older versions of redis-py send an empty argument for none."""
+    args = ctx.argv[2:]
     if len(args) > 1:
         raise CommandError(b"ERR wrong number of arguments for '%b' command" % ctx.argv[0].lower())
     option = args[0].upper() if args else b""
@@ -144,7 +179,7 @@ def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
         ctx.server.dirty += 1
         return [[b"FT._DROPINDEXIFX", index.schema.name, b"_FORCEKEEPDOCS"]]
 
-    if not deletes:
+    if not deletes or ctx.session.origin.stream is not None:  # Each shard has deleted its documents.
         ctx.propagate_instead(drop_definition())
         return OK
     if ctx.db.index:
@@ -167,7 +202,7 @@ def add_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     if alias in ctx.server.search.aliases:
         raise CommandError("Alias already exists")
     _check_name(ctx, alias)
-    ctx.server.search.aliases[alias] = index
+    ctx.server.search.set_alias(alias, index)
     return _changed(ctx, [b"FT._ALIASADDIFNX", alias, name])
 
 
@@ -180,9 +215,9 @@ def add_alias_if_new(ctx: Context, alias: bytes, name: bytes) -> Reply:
 @_adding("FT.ALIASUPDATE", "alias index")
 def update_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     """Adds an alias, or moves it to another index."""
-    index, aliases = _target(ctx, name), ctx.server.search.aliases
+    index = _target(ctx, name)
     _check_name(ctx, alias)
-    aliases[alias] = index
+    ctx.server.search.set_alias(alias, index)
     return _changed(ctx, [b"FT.ALIASUPDATE", alias, name])
 
 
@@ -194,7 +229,7 @@ def delete_alias(ctx: Context, alias: bytes) -> Reply:
         find_index(ctx, alias, b"Alias does not exist")
         raise CommandError("Alias does not belong to provided spec")
     before_change(ctx, aliases[alias].schema)
-    del aliases[alias]
+    ctx.server.search.set_alias(alias, None)
     return _changed(ctx, [b"FT._ALIASDELIFX", alias])
 
 
@@ -202,3 +237,21 @@ def delete_alias(ctx: Context, alias: bytes) -> Reply:
 def delete_alias_if_exists(ctx: Context, alias: bytes) -> Reply:
     """An internal command that deletes an alias if it exists."""
     return delete_alias(ctx, alias) if alias in ctx.server.search.aliases else OK
+
+
+@search_command(
+    "FT._DEFINE", "definitions", flags="WRITE NOSCRIPT", acl="DANGEROUS", complexity="O(N) for N indexes"
+)
+def define(ctx: Context, encoded: bytes) -> Reply:
+    """An internal command with which a primary of a sharded cluster propagates all definitions."""
+    server = ctx.server
+    if ctx.client.kind is not Kind.PRIMARY or (server.replication.primary is None and not server.loading):
+        raise CommandError("ERR FT._DEFINE is only for the replication stream and the AOF")
+    try:
+        definitions = Definitions.decode(encoded)
+    except ValueError as error:
+        raise CommandError(f"ERR {error}") from None
+    use_feature(ctx, Capability.SEARCH.value)
+    server.dirty += 1
+    server.search.adopt(definitions if server.is_sharded else Definitions(definitions.requests))
+    return OK

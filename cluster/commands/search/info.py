@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from starling.cluster.commands.search.access import (
     find_index,
     may_access,
-    refuse_shards,
     run_steps,
     search_command,
 )
+from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
+from starling.cluster.commands.search.shards.share import share_of
+from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.aggregation.cursors import MAX_CURSORS_PER_INDEX, Cursors
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -40,9 +43,18 @@ _MB = 1 << 20
 @search_command("FT._LIST", "", flags="READONLY", complexity="O(N) for N indexes")
 def list_indexes(ctx: Context) -> Reply:
     """Returns the names of the indexes."""
-    refuse_shards(ctx)
+    if ctx.server.is_sharded:
+        share = share_of(ctx)
+        return fan_out(ctx, partial(_list_of_shards, ctx)) if share is None else share.reply()
     indexes = ctx.server.search.indexes
     return SetReply(_simple(name) for name, index in indexes.items() if may_access(ctx, index.schema))
+
+
+def _list_of_shards(ctx: Context, shards: FanOut) -> Calls[Reply]:
+    yield from shards.spread()
+    return SetReply(
+        _simple(name) for name in shards.definitions.indexes if may_access(ctx, shards.schema(name))
+    )
 
 
 @search_command("FT.INFO", "index", flags="READONLY", complexity="O(K) for K fields")

@@ -7,8 +7,11 @@ from importlib import import_module
 from types import ModuleType
 
 from starling.cluster.commands.search.access import find_index, run_query, search_command
+from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
+from starling.cluster.commands.search.shards.share import share_of
+from starling.cluster.commands.search.slices import Calls
 from starling.cluster.server.context import Context
-from starling.protocol.resp.types import Reply
+from starling.protocol.resp.types import Reply, SetReply
 
 
 @cache
@@ -39,5 +42,15 @@ def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
 )
 def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
     """Returns the distinct tags of a TAG field."""
-    index = find_index(ctx, name, b"Unknown Index name")
+    missing = b"Unknown Index name"
+    if ctx.server.is_sharded:
+        if share := share_of(ctx):
+            return share.query(missing, lambda _: (partial(_results().tag_values, field), None))
+        return fan_out(ctx, _merge_tags)
+    index = find_index(ctx, name, missing)
     return run_query(ctx, index, partial(_results().tag_values, field), None)
+
+
+def _merge_tags(shards: FanOut) -> Calls[Reply]:
+    parts = yield from shards.gather()
+    return SetReply(sorted({tag for part in parts for tag in part.chunks}))

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Generator, Iterator
+from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
 
 from starling.cluster.server.context import Context
+from starling.cluster.server.node_calls import NodeCalls
 from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
@@ -15,6 +16,10 @@ from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 if TYPE_CHECKING:
     from starling.cluster.search.steps import Steps
+
+_T = TypeVar("_T")
+Calls: TypeAlias = Generator[NodeCalls | None, None, _T]
+"""Like `Steps`, but it can also yield calls to other nodes, and continues when those have ended."""
 
 DEFAULT_TIMEOUT_MS: Final = 30_000
 """Half of the time for which a busy node answers pings, so that a query in MULTI causes no failover."""
@@ -55,6 +60,13 @@ def run_steps(
         return reply
 
 
+def run_calls(ctx: Context, steps: Calls[Reply]) -> Reply:
+    """Like run_steps(), for work that does not depend on this node's data or role."""
+    first = next(steps)
+    _RemoteRead(ctx, steps, float("inf"), lambda: None).continue_after(first)
+    return LATER
+
+
 def _can_wait(ctx: Context) -> bool:
     return ctx.session.kind is not Kind.PRIMARY and not ctx.server.runner.is_nested()
 
@@ -63,7 +75,7 @@ class _LongRead:
     """Blocks a client until its steps have ended. Its reply then waits for write acks, like any other."""
 
     def __init__(
-        self, ctx: Context, steps: Steps[Reply], deadline_ns: float, before_pause: Callable[[], None]
+        self, ctx: Context, steps: Calls[Reply], deadline_ns: float, before_pause: Callable[[], None]
     ) -> None:
         self._server = server = ctx.server
         self._steps, self._deadline_ns, self._before_pause = steps, deadline_ns, before_pause
@@ -74,6 +86,12 @@ class _LongRead:
     def schedule(self) -> None:
         self._server.host.in_foreground(self._run())
 
+    def continue_after(self, calls: NodeCalls | None) -> None:
+        if calls is None:
+            self.schedule()
+        else:
+            self._server.host.call_nodes(self._waiter.session, calls, self.schedule)
+
     def _run(self) -> Iterator[None]:
         server, waiter = self._server, self._waiter
         while waiter.session.waiting is waiter:
@@ -83,29 +101,35 @@ class _LongRead:
             began_ns = server.clock.stopwatch_ns()
             reply = TIMED_OUT if began_ns > self._deadline_ns else self._step()
             waiter.spent_ns += server.clock.stopwatch_ns() - began_ns
+            if isinstance(reply, NodeCalls):
+                self.continue_after(reply)
+                return
             if reply is LATER:
                 yield
             else:
                 self._finish(reply)
         self._steps.close()
 
-    def _step(self) -> Reply:
+    def _is_interrupted(self) -> bool:
         server = self._server
         has_no_data = (
             server.loading and not server.async_loading
         ) or server.replication.data.state in DISCARDED
-        if has_no_data or server.replication.primary != self._primary:
+        return has_no_data or server.replication.primary != self._primary
+
+    def _step(self) -> Reply | NodeCalls:
+        if self._is_interrupted():
             return INTERRUPTED
-        reply: Reply = LATER
+        reply: Reply | NodeCalls
         try:
-            next(self._steps)
+            reply = next(self._steps) or LATER
             self._before_pause()
         except StopIteration as end:
             reply = end.value
         except CommandError as error:
             reply = error.reply
         except Exception:
-            reply = server.internal_error(self._waiter.argv[0])
+            reply = self._server.internal_error(self._waiter.argv[0])
         return reply
 
     def _finish(self, reply: Reply) -> None:
@@ -113,3 +137,8 @@ class _LongRead:
             self._server.statistics.of(self._waiter.session.last_command).failed_calls += 1
         self._waiter.timeout_reply = lambda: reply
         self._server.runner.end_wait(self._waiter)
+
+
+class _RemoteRead(_LongRead):
+    def _is_interrupted(self) -> bool:
+        return False

@@ -25,6 +25,7 @@ from starling.cluster.store.values.types import Value
 from starling.protocol.rdb.encode import quicklist_nodes
 from starling.protocol.rdb.records import PLAIN_BYTES, ListRecord
 from starling.protocol.resp.types import OK, ErrorReply, Push, Reply, Status
+from starling.protocol.search_definitions import Definitions
 
 _LRU_CLOCK_MASK = (1 << 24) - 1
 _PAYLOAD_FRAME_BYTES = 11
@@ -210,7 +211,8 @@ def _reload(ctx: Context, args: Sequence[bytes]) -> Reply:
         return _after_reload(ctx)
     loaded = ctx.server.search.commands()
     names = {each[1] for each in loaded}
-    ctx.server.search.replace(loaded + [each for each in indexes if each[1] not in names])
+    requests = loaded + [each for each in indexes if each[1] not in names]
+    ctx.server.search.adopt(Definitions(requests, ctx.server.search.stamp))
     has_duplicates = not kept.keys().isdisjoint(libraries.by_name)
     libraries.by_name = kept | libraries.by_name
     if has_duplicates and b"MERGE" not in options:

@@ -99,6 +99,10 @@ class ClientConnection(WaitingConnection):
         self.pending_stream_bytes: Callable[[], int] | None = None
         """For a replica's connection, returns how many bytes of the replication stream are still unsent."""
 
+    @property
+    def link(self) -> Link | None:
+        return self._link
+
     def _apply(self, event: int) -> None:
         before = self._state
         self._state = _NEXT_STATES[before][event]

@@ -60,6 +60,9 @@ class OpenConnection(Evictable, Draining, Protocol):
 
     lingers: bool
 
+    @property
+    def link(self) -> Link | None: ...
+
     def run(self) -> None: ...
 
     def send(self) -> None: ...

@@ -24,7 +24,6 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.server.server import Server
 from starling.cluster.store.rewrite import rewrite
-from starling.protocol import search_definitions
 from starling.protocol.aof import timestamp_line
 from starling.protocol.aof_manifest import Manifest
 from starling.protocol.aof_trailers import with_seed
@@ -140,7 +139,7 @@ class AofRewriter:
         libraries = self._server.scripting.libraries.codes()
         commands = chain(
             [stamp, self._server.slot_state.aof_command()],
-            [search_definitions.encode(self._server.search.commands())],  # Database 0 is still selected.
+            [self._server.search.definitions().aof_commands()],  # Database 0 is still selected.
             rewrite(self._server.databases, libraries, count, self._rdb.file_version()),
         )
         return with_seed(commands, seed)

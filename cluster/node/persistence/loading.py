@@ -15,7 +15,7 @@ from starling.cluster.node.world import Timer, World
 from starling.cluster.server.server import Server
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.dump import Loader
-from starling.protocol import search_definitions
+from starling.protocol.search_definitions import AUX_FIELD, Definitions
 
 SLICE_NS = 5_000_000
 LOG_INTERVAL_MS = 5000
@@ -34,7 +34,7 @@ def finish_rdb(server: Server, log: Log, loader: Loader) -> None:
     """Adopts everything but the keys from a completely loaded RDB file, and logs what was skipped."""
     server.restore_libraries(loader.libraries)
     server.restore_slot_state(loader.aux)
-    _restore_indexes(server, log, loader.aux.get(search_definitions.AUX_FIELD, b""))
+    _restore_indexes(server, log, loader.aux.get(AUX_FIELD, b""))
     server.replication.formats.loaded(loader.version, loader.aux)
     producer = loader.aux.get(b"redis-ver") or loader.aux.get(b"valkey-ver", b"unknown")
     log("notice", f"Loading RDB produced by version {producer.decode(errors='replace')}")
@@ -44,11 +44,10 @@ def finish_rdb(server: Server, log: Log, loader: Loader) -> None:
 
 def _restore_indexes(server: Server, log: Log, field: bytes) -> None:
     server.search.clear()
-    if field and server.is_sharded:
-        log("warning", "Skipped the search indexes of the snapshot, which a sharded cluster cannot have")
-    elif field:
+    if field:
         try:
-            server.search.replace(search_definitions.decode(field))
+            saved = Definitions.decode(field)
+            server.search.adopt(saved if server.is_sharded else Definitions(saved.requests))
         except CommandError as error:
             log("warning", f"Skipped a search index of the snapshot: {error.reply.decode(errors='replace')}")
         except ValueError as error:

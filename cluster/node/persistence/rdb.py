@@ -259,8 +259,8 @@ class RdbPersistence:
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version
         aux |= self._server.replication.formats.aux_fields(version)
-        if self._server.search and DATA in parts:
-            aux[search_definitions.AUX_FIELD] = search_definitions.encode(self._server.search.commands())
+        if (definitions := self._server.search.definitions().encoded) and DATA in parts:
+            aux[search_definitions.AUX_FIELD] = definitions
         return dump.snapshot(
             self._server.databases if DATA in parts else (),
             aux,

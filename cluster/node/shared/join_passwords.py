@@ -86,8 +86,14 @@ class JoinPasswords:
         return list(dict.fromkeys(hashes))
 
     def accepted(self) -> list[bytes] | None:
-        core, default = self._core, self._server.users.default
-        if not self._is_bus_open or not (core.management.is_managed or core.shared.content.version):
+        core = self._core
+        return (
+            self.accepted_for_tunnels() if core.management.is_managed or core.shared.content.version else []
+        )
+
+    def accepted_for_tunnels(self) -> list[bytes] | None:
+        default = self._server.users.default
+        if not self._is_bus_open:
             return []
         hashes = [] if default.is_open and _may_run(default, "acl|setuser") else _hashes(self._server.users)
         if self._may_be_outdated(has_password=bool(hashes)):

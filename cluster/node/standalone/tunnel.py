@@ -60,6 +60,11 @@ the relay. None makes it try again later. So does an error, which is sent as DAT
 """
 
 
+def _address_text(address: Address) -> str:
+    """The path of a Unix socket may have spaces."""
+    return f"{address[0] if address[1] else '/unix'} {address[1]}"
+
+
 class Carrier(Protocol):
     """The part of `Link` that a tunnel needs of its connection."""
 
@@ -114,7 +119,9 @@ class Tunnel:
             self._last_id = (self._last_id + 1) & 0xFFFFFFFF
         stream = Stream(self, self._last_id, client.peer_address, client.local_address, endpoint)
         stream.client, stream.stall_check = client, stall_check
-        payload = " ".join(map(str, (*client.peer_address, *client.local_address, int(by_tls)))).encode()
+        payload = (
+            f"{_address_text(client.peer_address)} {_address_text(client.local_address)} {by_tls:d}".encode()
+        )
         self._write(encode_frame(stream.id, OPEN, len(payload), payload))
         return stream
 

@@ -28,8 +28,8 @@ def _proof(password_hash: bytes, key: bytes, nonce: bytes) -> bytes:
 
 
 def accepted_hashes(server: Server, core: Core) -> list[bytes] | None:
-    """Adds the members' own login to Passwords.accepted(), because no change of passwords separates that."""
-    hashes = None if core.settings.passwords is None else core.settings.passwords.accepted()
+    """Adds the members' own login to the passwords, because no change of passwords separates that."""
+    hashes = None if core.settings.passwords is None else core.settings.passwords.accepted_for_tunnels()
     return hashes and [*server.users.member.user.passwords, *hashes]
 
 
@@ -37,7 +37,7 @@ def known_hashes(server: Server, core: Core) -> list[bytes]:
     hashes = list(server.users.member.user.passwords)
     if (passwords := core.settings.passwords) is not None:
         # The owner may have restarted with a password that this node has only in its files so far.
-        hashes += (*passwords.known(), *(passwords.accepted() or ()))
+        hashes += (*passwords.known(), *(passwords.accepted_for_tunnels() or ()))
     return list(dict.fromkeys(hashes))[:PROOFS_MAX]
 
 

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
 from starling.cluster.core.core import Core
+from starling.cluster.engine.routed import routes_clients
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
+from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.client import RoutedClient, RoutedClients
 from starling.cluster.node.standalone.routing.handshake import OwnerEnd, accepted_hashes
+from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import Address
 from starling.cluster.node.world import Endpoint
+from starling.cluster.server.node_calls import NodeCalls
+from starling.cluster.session.session import Session
 from starling.cluster.spec.client_origin import ClientOrigin, StreamState
 
 _TICK_MS: Final = 1000
@@ -32,6 +38,8 @@ class RoutingPort(StandalonePort):
     def __init__(self, clients: Clients, core: Core) -> None:
         self._tunnels = Tunnels(clients, core, partial(self._connection_for, is_loopback=True))
         self._routed = RoutedClients(self._tunnels)
+        self._callers: dict[Session, Caller] = {}
+        self._offers = IndexOffers(self._tunnels, self._need_key)
         clients.server.buffers.tunnel_bytes = self._tunnels.unsent_bytes
         super().__init__(clients, core)
         self._checked_ms = self.world.now_ms()
@@ -67,8 +75,20 @@ class RoutingPort(StandalonePort):
         self._tunnels.ping()
         self._check_entry_nodes()
         self._check_subscribers()
+        self._offers.tick()
+        for session, caller in list(self._callers.items()):
+            if caller.is_unused() or session.id not in self._clients.connections:
+                self._callers.pop(session).close()
 
     # As the entry node
+
+    def call_nodes(self, session: Session, calls: NodeCalls, done: Callable[[], None]) -> None:
+        if session not in self._callers:
+            self._need_key()
+            self._callers[session] = Caller(
+                self._tunnels, session, self._clients.connections[session.id].link
+            )
+        self._callers[session].call(calls, done)
 
     def _check_subscribers(self) -> None:
         """After a long silence, the nodes that have dropped messages may be gone, or too old to report it."""
@@ -104,9 +124,9 @@ class RoutingPort(StandalonePort):
     # As an owner
 
     def accept_tunnel(self) -> Endpoint | None:
-        is_used = any(peer.standalone_ports.for_writes(by_tls=False) for peer in self._core.peers.values())
-        if not (is_used and self._core.management.is_managed):
-            return None
+        options = self._options
+        if not (options.port or options.tls_cluster or options.cluster_secret or routes_clients(self._core)):
+            return None  # An open bus would let anyone search past the check of client certificates.
         self._need_key()
         return super().accept_tunnel()
 

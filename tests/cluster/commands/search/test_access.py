@@ -51,13 +51,6 @@ def test_one_selector_must_cover_all_prefixes(rules, reads, deletes):
     assert is_denied(run(node, "FT.DROPINDEX i DD")) != deletes
 
 
-def test_a_sharded_cluster_refuses_all_commands():
-    node = Local(cluster=True)
-    requests = "CREATE i SCHEMA t TAG", "SEARCH i *", "AGGREGATE i *", "_LIST", "ALIASDEL x", "CURSOR DEL i 1"
-    for request in requests:
-        assert b"sharded cluster" in run(node, f"FT.{request}"), request
-
-
 class SlowNode:
     """A node on which every step takes a whole slice, and whose index is yet to be built."""
 

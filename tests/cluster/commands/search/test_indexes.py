@@ -9,6 +9,7 @@ import pytest
 
 from starling.cluster.search.definitions import parse_schema
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.search_definitions import Definitions
 from tests.cluster.search.changing import DEFINITIONS
 from tests.support.local import Local
 
@@ -48,7 +49,7 @@ def test_the_catalog_recreates_its_definitions(local):
     run(local, "FT.CREATE i SCHEMA a TEXT", "FT.ALIASADD also i", "FT.ALTER also SCHEMA ADD weight NUMERIC")
     other = Local().server.search
     with pytest.raises(CommandError):
-        other.replace([[b"FT.CREATE"], *local.server.search.commands()])
+        other.adopt(Definitions([[b"FT.CREATE", b"bad", b"x"], *local.server.search.commands()]))
     assert other.find(b"also").schema == local.server.search.find(b"i").schema
 
 

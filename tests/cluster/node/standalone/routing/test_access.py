@@ -15,8 +15,9 @@ def cluster():
     return Routed()
 
 
-def test_a_cluster_without_the_port_accepts_no_tunnel():
+def test_an_open_bus_accepts_no_tunnel_past_client_certificates():
     cluster = Routed(standalone_port="0")
+    cluster.shards[0].node.options.port = 0
     stranger = Client(cluster, cluster.shards[0], BUS)
     stranger.link.write(RELAY_LINK)
     cluster.until(lambda: stranger.is_closed, 1000)

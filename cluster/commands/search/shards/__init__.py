@@ -1,0 +1,1 @@
+"""Search in a sharded cluster. See docs/internals/sharded-search.md."""

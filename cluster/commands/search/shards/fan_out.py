@@ -1,0 +1,246 @@
+"""The entry node's side of a request: it asks the shards until each slot has exactly one answer.
+
+A slot is in one question at a time, and is asked for again only if that shard has declined it or failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from starling.cluster.commands.search.access import check_access
+from starling.cluster.commands.search.shards.messages import Answer, Question, decode_slots
+from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, TIMED_OUT, Calls, run_calls
+from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import OFFER
+from starling.cluster.server.node_calls import NodeCall, NodeCalls
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.slotset import ALL_SLOTS, without
+from starling.protocol.resp.reader import ReplyReader
+from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.search_definitions import NO_DEFINITIONS, Definitions
+
+if TYPE_CHECKING:
+    from starling.cluster.search.schema import Schema
+    from starling.cluster.search.steps import Steps
+
+_TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
+_LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
+"""The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
+_BRIEF_WAIT_MS: Final = 1000
+_GRACE_MS: Final = 250
+"""Lets a shard report its own timeout, before it counts as silent."""
+_PAUSE_MAX_MS: Final = 200
+_NO_TIMEOUT_MS: Final = 24 * 3600 * 1000
+_RANGES_SHOWN: Final = 20
+
+
+class Part(NamedTuple):
+    """The result for some documents. While slots move, a node can give several parts."""
+
+    node_id: str
+    chunks: list[bytes]
+
+
+@dataclass(slots=True)
+class Coverage:
+    """The answers so far, and the slots that are `left`."""
+
+    left: int
+    parts: list[Part] = field(default_factory=list)
+    error: bytes = b""
+    targets: dict[int, tuple[str, int]] = field(default_factory=dict)
+    """The node that has the rest of a slot, and the config epoch of the source that said so."""
+    skipped: dict[int, list[bytes]] = field(default_factory=dict)
+
+    def add(self, node_id: str, slots: int, answer: Answer) -> None:
+        self.left = without(self.left, slots)
+        self.parts.append(Part(node_id, answer.chunks))
+        self.error = self.error or answer.error
+        for slot, target_id, keys in answer.moving:
+            self.left |= 1 << slot
+            self.targets[slot] = target_id.decode(), answer.config_epoch
+            self.skipped[slot] = list(dict.fromkeys(self.skipped.get(slot, []) + keys))
+
+
+def fan_out(ctx: Context, work: Callable[[FanOut], Calls[Reply]], timeout_ms: int | None = None) -> Reply:
+    """Blocks the client until `work` has ended. A timeout of 0 means none."""
+    return run_calls(ctx, FanOut(ctx, timeout_ms).run(work))
+
+
+class FanOut:
+    def __init__(self, ctx: Context, timeout_ms: int | None) -> None:
+        assert ctx.server.core is not None
+        self._ctx, self._core, self._argv = ctx, ctx.server.core, ctx.argv
+        self._now_ms = ctx.clock.monotonic_ms
+        limit_ms = DEFAULT_TIMEOUT_MS if timeout_ms is None else timeout_ms or _NO_TIMEOUT_MS
+        self._deadline_ms = self._now_ms() + min(limit_ms, _NO_TIMEOUT_MS) + _GRACE_MS
+        self.definitions = NO_DEFINITIONS
+        """The newest that an owner of slots has. This node's own may be outdated, or from a lost change."""
+        self._known = ctx.server.search.definitions()
+        self._obstacles: dict[str, bytes] = {}
+        self._stuck_ms = self._lasting_ms = self._held_bytes = 0
+
+    def run(self, work: Callable[[FanOut], Calls[Reply]]) -> Calls[Reply]:
+        steps = work(self)
+        try:
+            while True:
+                step = next(steps)
+                if step is None and self._now_ms() > self._deadline_ms and not self._obstacles:
+                    return TIMED_OUT
+                yield step
+        except StopIteration as end:
+            reply: Reply = end.value
+            return reply
+        finally:
+            steps.close()
+            self._release()
+
+    def gather(self, task: bytes | Callable[[str], bytes] = b"") -> Calls[list[Part]]:
+        """Runs the request on each document once, under one definition of its index. Raises a shard's error.
+
+        `task` can depend on the node id. The parts count as reply memory until the next call.
+        """
+        name = self._argv[1]
+        parts = yield from self._cover(task, ALL_SLOTS, lambda each: each.of_index(name))
+        if self._ctx.session.restricted_user is not None:
+            check_access(self._ctx, self.schema())
+        return parts
+
+    def spread(self, task: bytes = b"", slots: int = ALL_SLOTS) -> Calls[list[Part]]:
+        """Runs the request on the owners of `slots`, once each has `definitions` or later ones."""
+        floor = self.definitions.version
+        return self._cover(task, slots, lambda each: each.version >= floor)
+
+    def schema(self, name: bytes | None = None) -> Schema:
+        """Returns an index of `definitions`, by default that of the request. This node may still lack it."""
+        requests = self.definitions.of_index(self._argv[1] if name is None else name)
+        return self._ctx.server.search.schema_of(requests)
+
+    def _cover(
+        self, task: bytes | Callable[[str], bytes], slots: int, aspect: Callable[[Definitions], object]
+    ) -> Calls[list[Part]]:
+        """An answer counts only if the `aspect` of its definitions is that of the newest ones."""
+        self._release()
+        coverage, self._stuck_ms, rounds = Coverage(slots), 0, 0
+        while True:
+            expected, left = aspect(self.definitions), coverage.left
+            answers = yield from self._ask(self._questions(coverage, task))
+            if aspect(self.definitions) != expected:
+                coverage, expected = Coverage(slots), aspect(self.definitions)
+                answers = [] if rounds else answers  # Those of a later round may leave out skipped keys.
+            offers = []
+            for node_id, answered, definitions, answer in answers:
+                if aspect(definitions) == expected:
+                    coverage.add(node_id, answered, answer)
+                else:
+                    offers.append(NodeCall(node_id, [OFFER, self.definitions.encoded]))
+            if not coverage.left:
+                self._known = self.definitions
+                if coverage.error:
+                    raise CommandError(coverage.error)
+                return coverage.parts
+            if offers:
+                yield NodeCalls(offers, self._deadline_ms - self._now_ms())
+                for call in offers:
+                    yield from self._read(call)
+            pause_ms, rounds = self._pause_ms(coverage.left), rounds + 1
+            if coverage.left == left and rounds > 1:
+                yield NodeCalls((), pause_ms)
+
+    def _questions(self, coverage: Coverage, task: bytes | Callable[[str], bytes]) -> dict[str, Question]:
+        """If a target does not answer, the next round asks the slot's owner again."""
+        targets, coverage.targets = coverage.targets, {}
+        rest = without(coverage.left, slotset.from_slots(targets)) if targets else coverage.left
+        wanted = {
+            peer.node_id: slots for peer in self._core.members.primaries if (slots := peer.owned & rest)
+        }
+        for slot, (node_id, _) in targets.items():
+            wanted[node_id] = wanted.get(node_id, 0) | 1 << slot
+        questions = {}
+        for node_id, slots in wanted.items():
+            followed = {slot: epoch for slot, (target_id, epoch) in targets.items() if target_id == node_id}
+            skipped = [key for slot, keys in coverage.skipped.items() if slots >> slot & 1 for key in keys]
+            text = task(node_id) if callable(task) else task
+            questions[node_id] = Question(self._known.version, text, slots, followed, skipped)
+        return questions
+
+    def _ask(self, questions: dict[str, Question]) -> Calls[list[tuple[str, int, Definitions, Answer]]]:
+        """Returns the answers that cover any slots, with those slots and the shard's definitions."""
+        calls = [NodeCall(node_id, self._argv, each.encode()) for node_id, each in questions.items()]
+        if calls:
+            yield NodeCalls(calls, self._deadline_ms - self._now_ms())
+        answers, known = [], self._known
+        self._obstacles = {call.node_id: call.obstacle for call in calls if call.obstacle}
+        size_bytes = sum([sum(map(len, call.reply)) for call in calls])
+        self._hold(size_bytes)
+        for call in calls:
+            items = yield from self._read(call)
+            if items is None:
+                continue
+            answer = Answer(*items[: len(Answer._fields)])
+            if answer.error.startswith(_TEMPORARY):
+                self._obstacles[call.node_id] = answer.error
+            elif slots := questions[call.node_id].slots ^ decode_slots(answer.declined):
+                definitions = known if answer.definitions is None else Definitions.decode(answer.definitions)
+                if answer.owns_slots and definitions.version >= self.definitions.version:
+                    self.definitions = definitions
+                answers.append((call.node_id, slots, definitions, answer))
+        return answers
+
+    def _read(self, call: NodeCall) -> Steps[Any]:
+        """Returns the reply, or None after an obstacle."""
+        reader, replies = ReplyReader(), []
+        for number, piece in enumerate(call.reply):
+            if number:
+                yield
+            reader.feed(piece)
+            replies += reader.replies()
+        call.reply = ()
+        if replies and type(error := replies[0]) is ErrorReply:
+            if not error.startswith(_TEMPORARY):
+                raise CommandError(error)
+            call.obstacle = error
+        if call.obstacle:
+            self._obstacles[call.node_id] = call.obstacle
+            return None
+        return replies[0]
+
+    def _hold(self, size_bytes: int) -> None:
+        total_bytes = self._held_bytes + size_bytes
+        self._release()
+        self._ctx.server.search.replies.hold(total_bytes)
+        self._held_bytes = total_bytes
+
+    def _release(self) -> None:
+        self._ctx.server.search.replies.release(self._held_bytes)
+        self._held_bytes = 0
+
+    def _pause_ms(self, left: int) -> int:
+        """Returns the wait before another round, or raises CommandError if the time is up."""
+        core, now_ms = self._core, self._now_ms()
+        lasting = [each for each in self._obstacles.values() if each.startswith(_LASTING)]
+        is_lasting = lasting or left & core.slot_map.uncovered
+        self._stuck_ms = self._stuck_ms or now_ms
+        end_ms = min(self._deadline_ms, self._stuck_ms + self._ctx.server.options.standalone_wait_ms)
+        if is_lasting:
+            self._lasting_ms = self._lasting_ms or now_ms
+            end_ms = min(end_ms, self._lasting_ms + _BRIEF_WAIT_MS)
+        elif not self._obstacles:  # A tunnel that reopens after a refusal is no progress.
+            self._lasting_ms = 0
+        if now_ms >= end_ms:
+            raise CommandError(lasting[0] if lasting else self._unanswered(left))
+        return min(1 + (now_ms - self._stuck_ms) // 4, _PAUSE_MAX_MS, end_ms - now_ms)
+
+    def _unanswered(self, left: int) -> bytes:
+        """While the cluster is down, every shard declines. So this names the slots that are the cause."""
+        down = [peer for peer in self._core.members.primaries if peer.seems_down()]
+        slots = (self._core.slot_map.uncovered | sum(peer.owned for peer in down)) or left
+        ranges = slotset.to_ranges(slots)
+        text = slotset.ranges_text(ranges[:_RANGES_SHOWN], ", ", is_short=True)
+        text += " and others" if len(ranges) > _RANGES_SHOWN else ""
+        causes = [*(self._obstacles.get(peer.node_id) for peer in down), *self._obstacles.values()]
+        reason = next(filter(None, causes), b" no primary serves them").partition(b" ")[2]
+        return b"MASTERDOWN No shard answered for slots %b: %b" % (text.encode(), reason)

@@ -1,0 +1,57 @@
+"""What the entry node and a shard tell each other, besides the client's request."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import NamedTuple
+
+
+class Question(NamedTuple):
+    """Travels as the note of a request."""
+
+    version: bytes
+    """That of the definitions which the entry node knows."""
+    task: bytes
+    """Each command gives it its own meaning."""
+    slots: int
+    followed: dict[int, int]
+    """The slots whose source has answered during a key-by-key move, with that node's config epoch."""
+    skipped: Sequence[bytes]
+    """The keys for which those sources have answered."""
+
+    def encode(self) -> list[bytes]:
+        followed = b" ".join([b"%d %d" % each for each in self.followed.items()])
+        return [self.version, self.task, encode_slots(self.slots), followed, *self.skipped]
+
+    @classmethod
+    def decode(cls, note: Sequence[bytes]) -> Question:
+        numbers = map(int, note[3].split())
+        return cls(
+            note[0], note[1], decode_slots(note[2]), dict(zip(numbers, numbers, strict=True)), note[4:]
+        )
+
+
+class Answer(NamedTuple):
+    """Travels as a RESP array, to which later releases may append."""
+
+    definitions: bytes | None
+    """The shard's, unless they have the question's version."""
+    owns_slots: int
+    config_epoch: int
+    declined: bytes
+    """The encoded slots of the question for which this is no answer."""
+    moving: list[tuple[int, bytes, list[bytes]]]
+    """Each slot that is leaving key by key, its target's node id, and the keys for which this answers."""
+    error: bytes
+    chunks: list[bytes]
+    """The shard's part of the result, in the command's own format."""
+
+
+def encode_slots(slots: int) -> bytes:
+    return slots.to_bytes((slots.bit_length() + 7) // 8, "little")
+
+
+@lru_cache(4)
+def decode_slots(data: bytes) -> int:
+    return int.from_bytes(data, "little")

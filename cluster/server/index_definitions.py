@@ -1,0 +1,75 @@
+"""Changes and adopts the definitions of the search indexes in a sharded cluster.
+
+Only the owner of slot 0, the *first shard*, makes a new version. The others adopt any newer one.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.server.features import record_feature
+from starling.cluster.server.server import Server
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.resp.types import OK, ErrorReply, Reply
+from starling.protocol.search_definitions import DEFINE, Definitions
+
+OFFER: Final = b"(indexes)"
+"""A request on a stream, with encoded definitions. It comes from a member, and so needs no user."""
+_NOT_NOW: Final = ErrorReply(b"TRYAGAIN A shard cannot store the definitions of the indexes now")
+
+
+def is_first_shard(server: Server) -> bool:
+    is_primary = server.replication.primary is None and not server.loading
+    return is_primary and server.core is not None and bool(server.core.me.owned & 1)
+
+
+def stamp_change(server: Server, change_id: bytes = b"") -> list[bytes]:
+    """Gives the changed definitions their version, and returns the command that propagates them."""
+    assert server.core is not None
+    search = server.search
+    search.set_stamp(search.stamp.next(server.core.me.config_epoch, server.clock.now_ms, change_id))
+    return _to_propagate(server)
+
+
+def _to_propagate(server: Server) -> list[bytes]:
+    record_feature(server, Capability.SEARCH.value)
+    server.dirty += 1
+    return [DEFINE, server.search.definitions().encoded]
+
+
+def drop_after_flush(server: Server) -> None:
+    """Clients flush a cluster shard by shard, so the first shard decides for all."""
+    if not server.is_sharded:
+        server.dirty += len(server.search.indexes)
+        server.search.clear()
+    elif server.search and is_first_shard(server):
+        server.search.adopt(Definitions([], server.search.stamp))
+        server.runner.propagate(0, stamp_change(server))
+
+
+def forget_definitions(server: Server) -> None:
+    """Called when a primary leaves its cluster, so that it brings no index into the next one."""
+    if server.search.definitions().encoded:
+        server.search.clear()
+        server.runner.propagate(0, _to_propagate(server))
+
+
+def consider_offer(server: Server, encoded: bytes) -> Reply:
+    """A node without slots takes even an older version, because its own may be from another cluster."""
+    core, offered, own = server.core, Definitions.decode(encoded), server.search.definitions()
+    assert core is not None
+    if core.me.is_replica or server.replication.primary is not None or server.loading:
+        return _NOT_NOW
+    if offered.version == own.version or (offered.version < own.version and core.me.owned):
+        return OK
+    is_held = server.scripting.is_suspended or server.paused(writes=True) or server.replication.offset_frozen
+    is_unready = core.local_copy.is_comparing_data or (server.lacks_in_sync_replicas and core.me.owned)
+    if is_held or is_unready or not core.is_ok:
+        return _NOT_NOW
+    if any(each.lacking & Capability.SEARCH for each in server.primary_side.replicas):
+        return ErrorReply(b"ERR A replica runs a release without Search. Upgrade or remove it")
+    try:
+        server.search.adopt(offered)
+    finally:
+        server.runner.propagate(0, _to_propagate(server))
+    return OK

@@ -1,0 +1,26 @@
+"""The requests that a handler sends to other nodes for its client, over the streams of routing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+
+@dataclass(slots=True, eq=False)
+class NodeCall:
+    node_id: str
+    argv: list[bytes]
+    note: Sequence[bytes] = ()
+    """The other node's handler finds it in its `StreamState`."""
+    reply: Sequence[bytes] = ()
+    """The pieces of the encoded reply."""
+    obstacle: bytes = b""
+    """Says why there is no reply. The request may have run all the same."""
+
+
+class NodeCalls(NamedTuple):
+    """At most one call for each node. Without any, it is a pause of `limit_ms`."""
+
+    calls: Sequence[NodeCall]
+    limit_ms: int
