@@ -13,16 +13,16 @@ from starling.cluster.commands.search.access import (
     search_command,
 )
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
-from starling.cluster.commands.search.shards.share import share_of
+from starling.cluster.commands.search.shards.share import Share, share_of
 from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.aggregation.cursors import MAX_CURSORS_PER_INDEX, Cursors
+from starling.cluster.search.figures import Figures
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import DoubleText, MapReply, Reply, SetReply, Status
 
 if TYPE_CHECKING:
-    from starling.cluster.search.contents import Failures
-    from starling.cluster.search.index import Index, Sweeps
+    from starling.cluster.search.index import Index
     from starling.cluster.search.schema import Field, Schema
     from starling.cluster.search.steps import Steps
 
@@ -60,7 +60,11 @@ def _list_of_shards(ctx: Context, shards: FanOut) -> Calls[Reply]:
 @search_command("FT.INFO", "index", flags="READONLY", complexity="O(K) for K fields")
 def info(ctx: Context, name: bytes) -> Reply:
     """Returns the definition, size and errors of an index."""
-    return run_steps(ctx, _info(ctx, find_index(ctx, name, _UNKNOWN)))
+    if not ctx.server.is_sharded:
+        return run_steps(ctx, _info(ctx, find_index(ctx, name, _UNKNOWN)))
+    if share := share_of(ctx):
+        return run_steps(ctx, _info_of_share(ctx, name, share))
+    return fan_out(ctx, partial(_info_of_shards, ctx))
 
 
 def _simple(value: Any) -> Any:
@@ -77,70 +81,89 @@ def _map(items: dict[str, Any]) -> MapReply:
 
 
 def _info(ctx: Context, index: Index) -> Steps[Reply]:
-    """Clients read the first five items by position."""
     yield from index.catch_up(builds=False)
     if index.is_dropped:
         raise CommandError(_UNKNOWN)
-    schema, contents = index.schema, index.contents
-    sizes = [(field.kind, contents.fields[field.name].memory_bytes()) for field in schema.fields]
-    word_bytes = 0 if contents.text is None else contents.text.vocabulary.memory_bytes()
-    corpus_bytes = 0 if contents.text is None else contents.text.corpus.memory_bytes()
-    inverted_bytes = sum(size for kind, size in sizes if kind != "VECTOR") - corpus_bytes
-    records = sum(each.records() for each in contents.fields.values())
+    documents = len(index.contents.live) - len(index.contents.hidden)
+    return _reply(ctx, index.schema, Figures.of(index, documents))
+
+
+def _info_of_share(ctx: Context, name: bytes, share: Share) -> Steps[Reply]:
+    try:
+        index = find_index(ctx, name, _UNKNOWN)
+    except CommandError as error:
+        return share.reply(error=error.reply)
+    contents = index.contents
+    yield from index.catch_up(builds=False)
+    if index.contents is not contents:
+        raise CommandError("TRYAGAIN The index was altered during the query")
+    documents = len(share.restrict(index, contents.live - contents.hidden))
+    return share.reply(Figures.of(index, documents).encode())
+
+
+def _info_of_shards(ctx: Context, shards: FanOut) -> Calls[Reply]:
+    parts = yield from shards.gather()
+    return _reply(ctx, shards.schema(), Figures.merge(parts))
+
+
+def _reply(ctx: Context, schema: Schema, figures: Figures) -> Reply:
+    """Clients read the first five items by position."""
+    counts = figures.counts
     items = {
         "index_name": schema.name,
         "index_options": [_simple(flag) for flag in sorted(schema.flags)],
         "index_definition": _definition(schema),
         "attributes": [_attribute(field, ctx.session.protocol) for field in schema.fields],
-        "num_docs": len(contents.live) - len(contents.hidden),
-        "max_doc_id": len(contents.keys),
-        "num_terms": 0 if contents.text is None else len(contents.text.vocabulary.numbers),
-        "num_records": records,
-        "inverted_sz_mb": inverted_bytes / _MB,
-        "vector_index_sz_mb": sum(size for kind, size in sizes if kind == "VECTOR") / _MB,
-        "offset_vectors_sz_mb": (corpus_bytes - word_bytes) / _MB,
-        "doc_table_size_mb": contents.table_bytes() / _MB,
-        "sortable_values_size_mb": sum(each.memory_bytes() for each in contents.sort_texts.values()) / _MB,
-        "key_table_size_mb": contents.ids.memory_bytes() / _MB,
+        "num_docs": counts[b"documents"],
+        "max_doc_id": counts[b"ids"],
+        "num_terms": counts[b"terms"],
+        "num_records": counts[b"records"],
+        "inverted_sz_mb": counts[b"inverted_bytes"] / _MB,
+        "vector_index_sz_mb": counts[b"vector_bytes"] / _MB,
+        "offset_vectors_sz_mb": counts[b"offset_bytes"] / _MB,
+        "doc_table_size_mb": counts[b"table_bytes"] / _MB,
+        "sortable_values_size_mb": counts[b"sortable_bytes"] / _MB,
+        "key_table_size_mb": counts[b"key_bytes"] / _MB,
         "tag_overhead_sz_mb": 0.0,  # Tags are stored only with their postings.
-        "text_overhead_sz_mb": word_bytes / _MB,
-        "total_index_memory_sz_mb": index.memory_bytes() / _MB,
+        "text_overhead_sz_mb": counts[b"word_bytes"] / _MB,
+        "total_index_memory_sz_mb": counts[b"total_bytes"] / _MB,
         "geoshapes_sz_mb": 0.0,
-        "records_per_doc_avg": records / max(1, len(contents.live)),
-        "bytes_per_record_avg": inverted_bytes / max(1, records),
-        "hash_indexing_failures": contents.failures.count,
-        "total_indexing_time": index.indexing_ns / 1e6,
-        "indexing": int(index.is_building()),
-        "percent_indexed": index.progress(),
-        "number_of_uses": index.uses,
-        "cleaning": int(bool(index.deletions)),
-        "gc_stats": _gc_stats(index.sweeps),
-        "cursor_stats": _cursor_stats(ctx.server.search.cursors, index),
+        "records_per_doc_avg": counts[b"records"] / max(1, counts[b"live_ids"]),
+        "bytes_per_record_avg": counts[b"inverted_bytes"] / max(1, counts[b"records"]),
+        "hash_indexing_failures": counts[b"failures"],
+        "total_indexing_time": counts[b"indexing_ns"] / 1e6,
+        "indexing": min(1, counts[b"builds"]),
+        "percent_indexed": counts[b"scanned_slots"] / max(1, counts[b"slots"]),
+        "number_of_uses": counts[b"uses"],
+        "cleaning": min(1, counts[b"deletions"]),
+        "gc_stats": _gc_stats(counts),
+        "cursor_stats": _cursor_stats(ctx.server.search.cursors, schema.name),
     }
     if schema.stopwords is not None:
         items["stopwords_list"] = sorted(schema.stopwords)
-    items["Index Errors"] = _errors(contents.failures)
+    items["Index Errors"] = _errors(*figures.failures())
     items["field statistics"] = [
-        _map(_names(field) | {"Index Errors": _errors(contents.field_failures[field.name])})
+        _map(_names(field) | {"Index Errors": _errors(*figures.failures(field.name))})
         for field in schema.fields
     ]
     return _map(items)
 
 
-def _gc_stats(sweeps: Sweeps) -> Reply:
+def _gc_stats(counts: dict[bytes, int]) -> Reply:
     items = {
-        "bytes_collected": float(sweeps.freed_bytes),
-        "total_ms_run": float(sweeps.total_ns // 1_000_000),
-        "total_cycles": float(sweeps.count),
-        "average_cycle_time_ms": sweeps.total_ns / 1e6 / max(1, sweeps.count),
-        "last_run_time_ms": float(sweeps.last_ns // 1_000_000),
+        "bytes_collected": float(counts[b"swept_bytes"]),
+        "total_ms_run": float(counts[b"sweeps_ns"] // 1_000_000),
+        "total_cycles": float(counts[b"sweeps"]),
+        "average_cycle_time_ms": counts[b"sweeps_ns"] / 1e6 / max(1, counts[b"sweeps"]),
+        "last_run_time_ms": float(counts[b"last_sweep_ns"] // 1_000_000),
     }
     return _map(items)
 
 
-def _cursor_stats(cursors: Cursors, index: Index) -> Reply:
+def _cursor_stats(cursors: Cursors, name: bytes) -> Reply:
+    """Counts only this node's cursors, since the capacity is for each node."""
     items = dict.fromkeys(("global_idle", "global_total"), len(cursors.open))
-    return _map(items | {"index_capacity": MAX_CURSORS_PER_INDEX, "index_total": cursors.count(index)})
+    return _map(items | {"index_capacity": MAX_CURSORS_PER_INDEX, "index_total": cursors.count(name)})
 
 
 def _definition(schema: Schema) -> Reply:
@@ -172,7 +195,7 @@ def _attribute(field: Field, protocol: int) -> Reply:
     return _map(items | {"flags": flags}) if protocol == 3 else [*_map(items), *flags]
 
 
-def _errors(failures: Failures) -> Reply:
-    reply = _map({"indexing failures": failures.count, "last indexing error": failures.message})
-    reply += (Status(b"last indexing error key"), failures.key)
+def _errors(count: int, message: bytes, key: bytes) -> Reply:
+    reply = _map({"indexing failures": count, "last indexing error": message})
+    reply += (Status(b"last indexing error key"), key)
     return reply

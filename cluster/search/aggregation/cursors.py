@@ -56,7 +56,7 @@ class Cursors:
         fits the numbers of JavaScript, and Lua prints it without an exponent.
         """
         self.expire(cursor.used_ms)
-        if self.count(cursor.index) >= MAX_CURSORS_PER_INDEX:
+        if self.count(cursor.index.schema.name) >= MAX_CURSORS_PER_INDEX:
             raise CommandError("Too many cursors allocated for index")
         while (id_ := rng.randrange(1, 1 << 46)) in self.open:
             pass
@@ -64,8 +64,8 @@ class Cursors:
         self._memory.row_bytes += cursor.result.size_bytes
         return id_
 
-    def count(self, index: Index) -> int:
-        return sum(cursor.index is index for cursor in self.open.values())
+    def count(self, name: bytes) -> int:
+        return sum(cursor.index.schema.name == name for cursor in self.open.values())
 
     def remove(self, id_: int) -> None:
         self._memory.row_bytes -= self.open.pop(id_).result.size_bytes
