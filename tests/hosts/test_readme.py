@@ -53,7 +53,8 @@ def test_the_commands_run_as_written(network, tmp_path):
             until("the failover", lambda: re.search(wanted, host.run(*shell(f"set +e\n{line}\ntrue"))))
         elif not line.startswith(RUN_BY_CI):
             printed = host.run(*shell(line))
-            assert printed.strip() in ("", "OK") or not line.startswith("redis-cli"), line
+            expected = ([], ["OK"], line.partition("#")[2].split())
+            assert printed.split() in expected or not line.startswith("redis-cli"), line
 
     quick_start, (client, prompt, *replies), *tour = code_blocks()
     try:
