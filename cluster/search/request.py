@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import isnan
 
+from starling.cluster.search.pages import RESULTS_MAX
 from starling.cluster.search.query.conditions import circle_of, number_of, range_of
 from starling.cluster.search.query.options import QueryOptions, list_after
 from starling.cluster.search.query.parser import parse_query
@@ -11,7 +12,6 @@ from starling.cluster.search.query.tree import And, Circle, Nearest, Node, Or, R
 from starling.cluster.search.schema import Schema
 from starling.cluster.spec.errors import CommandError
 
-RESULTS_MAX = 1_000_000
 RETURNED_MAX = 1024
 FILTERS_MAX = 256
 

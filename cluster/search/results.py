@@ -1,4 +1,4 @@
-"""Runs FT.SEARCH and FT.TAGVALS on a snapshot, and builds their replies."""
+"""Runs FT.SEARCH and FT.TAGVALS on a snapshot, and builds their replies, or a shard's part of them."""
 
 from __future__ import annotations
 
@@ -11,9 +11,19 @@ from pyroaring import BitMap
 
 from starling.cluster.search.fields.tag import TagIndex
 from starling.cluster.search.loading import Loader, load_all, loader, number_text
+from starling.cluster.search.pages import (
+    HEADER,
+    WINDOW,
+    check_size,
+    check_tags,
+    rank_of,
+    reply_end,
+    reply_start,
+)
 from starling.cluster.search.planner import Found, find
+from starling.cluster.search.query.tree import Nearest
 from starling.cluster.search.reply_memory import ReplyMemory
-from starling.cluster.search.request import RESULTS_MAX, SearchRequest
+from starling.cluster.search.request import SearchRequest
 from starling.cluster.search.scoring import scores
 from starling.cluster.search.sorting import Order, best_ids, field_order, first_ids
 from starling.cluster.search.steps import Steps
@@ -25,19 +35,15 @@ from starling.protocol.resp.writer import encode
 if TYPE_CHECKING:
     from starling.cluster.search.snapshot import Snapshot
 
-REPLY_BYTES_MAX = 512 << 20
 _BYTES_PER_STEP = 64 << 10
 _LOAD_BYTES = 128
 """Looking for a value counts as so many bytes of a step, even if there is none."""
+_UNASKED_OFFSET, _UNASKED_ROWS, _UNASKED_BYTES = 100, 1000, 4 << 20
+"""Within these, a shard loads results before it knows which are on the page. That saves a second round."""
+_NEAREST_MAX = 1 << 62
 
 _Parts: TypeAlias = dict[bytes, Callable[[int], Any]]
 """The function that gives each part of a result, by the part's name in RESP3."""
-
-_RESP2_START = b"*%d\r\n:%d\r\n"
-_RESP3_START = (
-    b"%%5\r\n+attributes\r\n*0\r\n+total_results\r\n:%d\r\n+format\r\n+STRING\r\n+results\r\n*%d\r\n"
-)
-_RESP3_END = b"+warning\r\n*0\r\n"
 
 _NULL = Status(b"null")
 """Stands for a JSON null, which a reply includes, unlike a missing value."""
@@ -57,7 +63,7 @@ def search(
     found = yield from find(snapshot, tree, request.options)
     order = _requested_order(snapshot, request, found)
     page: list[int] = []
-    parts: _Parts = {_ID: keys.__getitem__}
+    parts: _Parts = {}
     if request.count and request.offset < len(found.ids):
         scored: dict[int, float] | float = 0.0
         needs_all_scores = order is None and len(found.ids) > 1
@@ -69,18 +75,63 @@ def search(
         else:
             page = yield from first_ids(keys, ids, wanted, order or Order(None))
         del page[: request.offset]
-        if b"WITHSCORES" in flags:
-            if not needs_all_scores:
-                scored = yield from scores(snapshot, tree, found, BitMap(page), scorer)
-            parts[_SCORE] = scored.get if isinstance(scored, dict) else lambda _: scored
-        if b"WITHPAYLOADS" in flags:
-            parts[_PAYLOAD] = lambda _: None
-        if b"WITHSORTKEYS" in flags:
-            parts[_SORT_KEY] = lambda id_: _sort_key(order, id_)
-        if b"NOCONTENT" not in flags and request.returned != {}:
-            parts[_CONTENT] = _content_reader(snapshot, request, found, protocol, is_encoded)
+        if b"WITHSCORES" in flags and not needs_all_scores:
+            scored = yield from scores(snapshot, tree, found, BitMap(page), scorer)
+        parts = _parts(snapshot, request, found, order, scored, protocol, is_encoded)
     loads = 1 + len(request.returned or ())
     return (yield from _reply(len(found.ids), page, parts, loads, protocol, is_encoded, memory))
+
+
+def search_part(
+    request: SearchRequest, protocol: int, task: bytes, memory: ReplyMemory, snapshot: Snapshot
+) -> Steps[list[bytes]]:
+    """Returns the rows of this shard that can be on the page, or before it. pages.py has the format."""
+    tree, scorer, keys = request.tree, request.options.scorer, snapshot.keys
+    found = yield from find(snapshot, tree, request.options)
+    order = _requested_order(snapshot, request, found)
+    ids, wanted, nearest, distances = found.ids, request.offset + request.count, 0, None
+    if isinstance(tree, Nearest):  # Other shards can displace any of the first rows.
+        wanted, nearest = len(ids), min(tree.count, _NEAREST_MAX)
+        distances = found.distances[tree.distance_name]
+    page: list[int] = []
+    scored: dict[int, float] | float = 0.0
+    if request.count and ids:
+        if order is None:
+            scored = yield from scores(snapshot, tree, found, ids, scorer, wanted)
+        if isinstance(scored, dict):
+            page = yield from best_ids(keys, ids, scored, wanted)
+        else:
+            page = yield from first_ids(keys, ids, wanted, order or Order(None))
+        if order is not None and b"WITHSCORES" in request.flags:
+            scored = yield from scores(snapshot, tree, found, BitMap(page), scorer)
+    parts = _parts(snapshot, request, found, order, scored, protocol, is_encoded=True)
+    start, end = WINDOW.unpack_from(task) if task else (0, len(page))
+    if not task and _CONTENT in parts:
+        end = _UNASKED_ROWS if request.offset <= _UNASKED_OFFSET else 0
+    value_of = order.value_of if order else None
+    is_descending, loads = request.is_descending, 1 + len(request.returned or ())
+    blocks, strings, work, size_bytes = [], [], 0, 0
+    for at, id_ in enumerate(page):
+        value = value_of(id_) if value_of else -(scored[id_] if isinstance(scored, dict) else scored)
+        rank = rank_of(value, keys[id_], is_descending)
+        result = _encoded(_result(id_, parts, protocol), protocol) if start <= at < end else b""
+        strings += [
+            rank,
+            rank_of(distances[id_], keys[id_], is_descending=False) if distances else b"",
+            result,
+        ]
+        work += len(rank) + len(result) + _LOAD_BYTES * (loads if result else 1)
+        if work > _BYTES_PER_STEP:
+            blocks.append(_encoded([strings], 2))
+            strings, work, size_bytes = [], 0, size_bytes + len(blocks[-1])
+            check_size(size_bytes)
+            if not task and size_bytes > _UNASKED_BYTES:
+                end = 0
+            yield from _pause(memory, size_bytes)
+    if strings:
+        blocks.append(_encoded([strings], 2))
+    header = len(ids), len(blocks), request.offset, request.count, nearest, len(parts), is_descending
+    return [HEADER.pack(*header), *blocks]
 
 
 def tag_values(name: bytes, snapshot: Snapshot) -> Steps[Reply]:
@@ -91,8 +142,7 @@ def tag_values(name: bytes, snapshot: Snapshot) -> Steps[Reply]:
     if isinstance(index, TagIndex):
         for tags in index.terms.batches():
             found += [tag for tag in tags if index.terms.postings(tag).intersect(snapshot.live)]
-            if len(found) > RESULTS_MAX:
-                raise CommandError(f"ERR The field has more than {RESULTS_MAX} tags")
+            check_tags(len(found))
             yield
     return found
 
@@ -111,6 +161,28 @@ def _requested_order(snapshot: Snapshot, request: SearchRequest, found: Found) -
     if field is None:
         raise CommandError(b"Property `%b` not loaded nor in schema" % name)
     return field_order(snapshot, field, request.is_descending)
+
+
+def _parts(
+    snapshot: Snapshot,
+    request: SearchRequest,
+    found: Found,
+    order: Order | None,
+    scored: dict[int, float] | float,
+    protocol: int,
+    is_encoded: bool,
+) -> _Parts:
+    flags = request.flags
+    parts: _Parts = {_ID: snapshot.keys.__getitem__}
+    if b"WITHSCORES" in flags:
+        parts[_SCORE] = scored.get if isinstance(scored, dict) else lambda _: scored
+    if b"WITHPAYLOADS" in flags:
+        parts[_PAYLOAD] = lambda _: None
+    if b"WITHSORTKEYS" in flags:
+        parts[_SORT_KEY] = lambda id_: _sort_key(order, id_)
+    if b"NOCONTENT" not in flags and request.returned != {}:
+        parts[_CONTENT] = _content_reader(snapshot, request, found, protocol, is_encoded)
+    return parts
 
 
 def _sort_key(order: Order | None, id_: int) -> bytes | None:
@@ -148,8 +220,7 @@ def _content_reader(
             if value is not None:
                 content += name, None if value is _NULL else value
                 size += len(value)
-                if size > REPLY_BYTES_MAX:
-                    raise _too_large()
+                check_size(size)
         return content + rest
 
     return read
@@ -187,11 +258,7 @@ def _reply(
     memory: ReplyMemory,
 ) -> Steps[Reply]:
     """Encodes each result at once, so that no single step has to encode or free the values of all."""
-    out = bytearray(
-        _RESP2_START % (1 + len(page) * len(parts), total)
-        if protocol == 2
-        else _RESP3_START % (total, len(page))
-    )
+    out = bytearray(reply_start(total, len(page), len(parts), protocol))
     results: list[Reply] = []
     step_end = _BYTES_PER_STEP
     for id_ in page:
@@ -201,17 +268,11 @@ def _reply(
                 results.append(item)
         step_end -= loads * _LOAD_BYTES
         if len(out) > step_end:
-            if len(out) > REPLY_BYTES_MAX:
-                raise _too_large()
+            check_size(len(out))
             step_end = len(out) + _BYTES_PER_STEP
-            held = getsizeof(out)
-            memory.hold(held)
-            try:
-                yield
-            finally:
-                memory.release(held)
+            yield from _pause(memory, getsizeof(out))
     if is_encoded:
-        out += b"" if protocol == 2 else _RESP3_END
+        out += reply_end(protocol)
         return Encoded(out)
     if protocol == 2:
         return [total, *results]
@@ -230,7 +291,16 @@ def _result(id_: int, parts: _Parts, protocol: int) -> list[Reply]:
     return [row]
 
 
-def _too_large() -> CommandError:
-    return CommandError(
-        f"ERR The reply would exceed {REPLY_BYTES_MAX >> 20} MB. Ask for less with LIMIT or RETURN"
-    )
+def _encoded(items: list[Any], protocol: int) -> bytes:
+    out = bytearray()
+    for item in items:
+        encode(item, protocol, out)
+    return bytes(out)
+
+
+def _pause(memory: ReplyMemory, held_bytes: int) -> Steps[None]:
+    memory.hold(held_bytes)
+    try:
+        yield
+    finally:
+        memory.release(held_bytes)

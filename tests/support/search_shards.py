@@ -22,8 +22,8 @@ class Shards(Cluster):
     def check(self, *hosts, index="idx"):
         """Asserts that each node finds each document once."""
         for host in hosts or self.alive():
-            reply = host.call("FT.TAGVALS", index, "tag")
-            assert reply == [*map(str.encode, self.keys)]
+            reply = host.call("FT.SEARCH", index, "*", "NOCONTENT", "SORTBY", "tag", "LIMIT", "0", "10000")
+            assert reply == [len(self.keys), *map(str.encode, self.keys)]
 
     def join(self):
         new = self.add_host()

@@ -5,13 +5,27 @@ from __future__ import annotations
 from functools import cache, partial
 from importlib import import_module
 from types import ModuleType
+from typing import TYPE_CHECKING, Final
 
 from starling.cluster.commands.search.access import find_index, run_query, search_command
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
 from starling.cluster.commands.search.slices import Calls
+from starling.cluster.search.merging import merge_page, merge_tags
+from starling.cluster.search.pages import DAMAGED, WINDOW
 from starling.cluster.server.context import Context
-from starling.protocol.resp.types import Reply, SetReply
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.types import Reply
+
+if TYPE_CHECKING:
+    from starling.cluster.commands.search.shards.share import Work
+    from starling.cluster.search.index import Index
+
+_MARGINS: Final = (8, 512, 1 << 62)
+"""The rows that a shard loads on each side of the page, in each further round. The last one loads all."""
+_LISTS: Final = frozenset(b"RETURN PARAMS INKEYS INFIELDS".split())
+_BEFORE_A_FIELD: Final = frozenset(b"SORTBY FILTER GEOFILTER".split())
+_DIGITS_MAX: Final = 19
 
 
 @cache
@@ -28,7 +42,12 @@ def _results() -> ModuleType:
 )
 def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
     """Returns the documents of an index that match a query."""
-    index = find_index(ctx, name, name + b": no such index")
+    missing = name + b": no such index"
+    if ctx.server.is_sharded:
+        if share := share_of(ctx):
+            return share.query(missing, partial(_prepare_part, ctx, share.question.task))
+        return fan_out(ctx, partial(_gather_page, ctx.session.protocol), _timeout_ms(args))
+    index = find_index(ctx, name, missing)
     results = _results()
     request = results.SearchRequest(index.schema, query, list(args))
     work = partial(
@@ -46,11 +65,55 @@ def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
     if ctx.server.is_sharded:
         if share := share_of(ctx):
             return share.query(missing, lambda _: (partial(_results().tag_values, field), None))
-        return fan_out(ctx, _merge_tags)
+        return fan_out(ctx, _gather_tags)
     index = find_index(ctx, name, missing)
     return run_query(ctx, index, partial(_results().tag_values, field), None)
 
 
-def _merge_tags(shards: FanOut) -> Calls[Reply]:
+def _prepare_part(ctx: Context, task: bytes, index: Index) -> tuple[Work, int | None]:
+    results = _results()
+    request = results.SearchRequest(index.schema, ctx.argv[2], ctx.argv[3:])
+    work = partial(results.search_part, request, ctx.session.protocol, task, ctx.server.search.replies)
+    return work, request.options.timeout_ms
+
+
+def _timeout_ms(args: tuple[bytes, ...]) -> int | None:
+    """Finds TIMEOUT without the parser, which needs the index. The shards report any bad argument."""
+    timeout_ms, at = None, 0
+    while at + 1 < len(args):
+        option, value = args[at].upper(), args[at + 1]
+        if option in _BEFORE_A_FIELD:
+            at += 1
+        elif (option in _LISTS or option == b"TIMEOUT") and len(value) <= _DIGITS_MAX and value.isdigit():
+            if option in _LISTS:
+                at += 1 + int(value)
+            else:
+                timeout_ms = int(value)
+        at += 1
+    return timeout_ms
+
+
+def _gather_page(protocol: int, shards: FanOut) -> Calls[Reply]:
+    """Each round is a whole query. It takes only a hint from the one before, which writes can spoil."""
+    windows: dict[str, tuple[int, int]] = {}
+
+    def task(node_id: str) -> bytes:
+        start, end = windows.get(node_id, (0, 0))
+        return WINDOW.pack(max(start - margin, 0), end + margin)
+
+    for margin in (0, *_MARGINS):
+        parts = yield from shards.gather(task if margin else b"")
+        merged = yield from merge_page([part.chunks for part in parts], protocol)
+        if not isinstance(merged, list):
+            return merged
+        windows.clear()
+        for (node_id, chunks), (start, end) in zip(parts, merged, strict=True):
+            other_start, other_end = windows.get(node_id, (start, 0))
+            windows[node_id] = min(start, other_start), end + other_end
+            chunks.clear()
+    raise CommandError(DAMAGED)
+
+
+def _gather_tags(shards: FanOut) -> Calls[Reply]:
     parts = yield from shards.gather()
-    return SetReply(sorted({tag for part in parts for tag in part.chunks}))
+    return (yield from merge_tags([part.chunks for part in parts]))

@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from starling.cluster.search import results
+from starling.cluster.search import pages
 from starling.cluster.store.values.geohash import distance_m
 from starling.protocol.resp.writer import encoded
 
@@ -105,7 +105,7 @@ def test_a_distance_that_is_not_a_number_comes_last(local):
 def test_limits(filled, monkeypatch):
     assert b"at most 1024" in filled.call("FT.SEARCH", "h", "*", "RETURN", 1025, *range(1025))
     assert b"at most 256" in filled.call("FT.SEARCH", "h", "*", *["FILTER", "n", 0, 1] * 257)
-    monkeypatch.setattr(results, "REPLY_BYTES_MAX", 1 << 20)
+    monkeypatch.setattr(pages, "REPLY_BYTES_MAX", 1 << 20)
     for key in "ab":
         filled.call("HSET", key, "large", bytes(600_000))
     assert filled.call("FT.SEARCH", "h", "*").startswith(b"ERR The reply would exceed 1 MB")
