@@ -421,9 +421,16 @@ def _debug(ctx: Context, out: InfoText) -> None:
     out.add("allocator_frag_bytes_lua", 0)
 
 
-def _modules(_ctx: Context, out: InfoText) -> None:
+def _modules(ctx: Context, out: InfoText) -> None:
     for text in _MODULES:
         out.add("module", text)
+    # These name no index, because ACL rules can hide one from the user.
+    search = ctx.server.search
+    builds = [index.progress() for index in search.indexes.values() if index.is_building()]
+    out.add("search_number_of_indexes", len(search.indexes))
+    out.add("search_definitions_version", search.definitions().version.decode())
+    out.add("search_indexes_building", len(builds))
+    out.add("search_build_percent", int(100 * min(builds)) if builds else 100)
 
 
 Sections = dict[str, tuple[str, Callable[..., None]]]

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from starling.tools.admin.health import autopilot, bus, links, nodes, outages, settings, slots, writes
+from starling.tools.admin.health import (
+    autopilot,
+    bus,
+    indexes,
+    links,
+    nodes,
+    outages,
+    settings,
+    slots,
+    writes,
+)
 from starling.tools.admin.health.findings import Finding, Kind, Severity, worst
 from starling.tools.admin.health.reports import ClusterReport
 
@@ -23,6 +33,7 @@ _RULES = (
     slots.find,
     autopilot.find,
     settings.find,
+    indexes.find,
 )
 
 
