@@ -34,11 +34,6 @@ def encode(commands: Iterable[list[bytes]]) -> bytes:
     return b"".join(map(encode_command, commands))
 
 
-def decode(field: bytes) -> list[list[bytes]]:
-    """Returns the requests that recreate the definitions. Raises ValueError if the field is damaged."""
-    return Definitions.decode(field).requests
-
-
 def _records(field: bytes) -> list[list[bytes]]:
     reader = RequestReader(Limits(2**63 - 1, 2**63 - 1))
     reader.feed(field)

@@ -6,7 +6,7 @@ import socket
 import pytest
 import redis
 
-from starling.protocol.search_definitions import decode, encode
+from starling.protocol.search_definitions import Definitions, encode
 from starling.testing import Cluster
 from tests.support import releases
 from tests.support.documents import MODULE, launch_with_json
@@ -21,10 +21,10 @@ ONLY_I = [b"*1", b"+i"]
 
 def test_the_field_skips_unknown_records_but_not_damage():
     known = [b"FT.ALIASADD", b"x", b"i"]
-    assert decode(encode([[b"LATER", b"i", b"1"], known])) == [known]
+    assert Definitions.decode(encode([[b"LATER", b"i", b"1"], known])).requests == [known]
     for damaged in (encode([known])[:-3], b"*x\r\n", b"text\n"):
         with pytest.raises(ValueError, match="damaged"):
-            decode(damaged)
+            Definitions.decode(damaged)
 
 
 def test_definitions_survive_each_kind_of_file(launch):
@@ -84,12 +84,12 @@ def test_an_aof_of_redis_loads_without_what_is_unsupported(launch, tmp_path):
 
 
 @pytest.mark.release
-def test_a_shard_loads_only_the_keys(launch):
+def test_a_server_that_becomes_a_shard_keeps_its_indexes(launch):
     node = launch(STARLING)
     node.run(*FILL)
     node.shutdown()
     node.start("--cluster-enabled", "yes")
-    assert node.run("DBSIZE") == b":2\r\n" and "Skipped the search indexes" in node.log
+    assert node.run("DBSIZE") == b":2\r\n" and b"search_number_of_indexes:1" in node.run("INFO modules")
 
 
 @pytest.mark.modules

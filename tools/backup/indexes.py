@@ -11,7 +11,7 @@ from starling.tools.admin.client import Client, ServerError, as_dict, show
 from starling.tools.admin.migration.retry import is_transient
 from starling.tools.output import say
 
-Definitions = list[list[bytes]]
+Requests = list[list[bytes]]
 """FT.CREATE and FT.ALTER requests, and then FT.ALIASADD requests."""
 
 _INDEX_OPTIONS = {
@@ -28,9 +28,9 @@ _LAST_FLAGS = (b"SORTABLE", b"UNF", b"NOINDEX")
 _VECTOR_FLAGS = (b"INDEXMISSING", *_LAST_FLAGS)
 
 
-def read_from_redis(client: Client) -> Definitions:
+def read_from_redis(client: Client) -> Requests:
     """Rebuilds the definitions from FT.INFO, because Redis saves them in a private format."""
-    found: Definitions = []
+    found: Requests = []
     for name in sorted(_ask(client, b"FT._LIST")):
         if reply := _ask(client, b"FT.INFO", name):
             try:
@@ -83,7 +83,7 @@ def _field_options(kind: bytes, options: list[Any]) -> list[Any]:
     return sorted((each for each in options if each != b"coord_system"), key=_LAST_FLAGS.__contains__)
 
 
-def create(primary: Client, definitions: Definitions) -> int:
+def create(primary: Client, definitions: Requests) -> int:
     """Returns the number of indexes that it has created. It keeps an index or alias of the same name."""
     count = 0
     for request in definitions:

@@ -9,11 +9,11 @@ from itertools import chain
 from pathlib import Path
 from typing import TypeAlias
 
-from starling.protocol import search_definitions
 from starling.protocol.aof_manifest import CorruptManifest, parse_manifest
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
+from starling.protocol.search_definitions import AUX_FIELD, NO_DEFINITIONS, Definitions
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import manifest
 from starling.tools.backup.large_key import LargeKey
@@ -52,19 +52,21 @@ class InputFile:
                     return any((path.parent / each.name).stat().st_size for each in aof.increments)
         return False
 
-    def definitions(self) -> list[list[bytes]]:
-        """Returns the requests that create the search indexes. Raises AdminError if they are damaged."""
+    def definitions(self) -> Definitions:
+        """Raises AdminError if the definitions of the search indexes are damaged."""
         if self.entry is not None and self.entry.indexes:
-            return [[arg.encode(errors="surrogateescape") for arg in each] for each in self.entry.indexes]
+            return Definitions(
+                [[arg.encode(errors="surrogateescape") for arg in each] for each in self.entry.indexes]
+            )
         for part in self.rdb.parts():
             if not isinstance(part, AuxField):
                 break
-            if part.name == search_definitions.AUX_FIELD:
+            if part.name == AUX_FIELD:
                 try:
-                    return search_definitions.decode(part.value)
+                    return Definitions.decode(part.value)
                 except ValueError as error:
                     raise AdminError(f"{self.rdb.path}: {error}") from error
-        return []
+        return NO_DEFINITIONS
 
     def check(self) -> None:
         """Raises AdminError if the file's size or checksums are wrong."""
@@ -129,6 +131,18 @@ class Inputs:
     def done_bytes(self) -> int:
         """How far the current pass over the files has come."""
         return self._done_bytes + self.current.rdb.offset
+
+    def index_requests(self) -> list[list[bytes]]:
+        """Returns the requests that create the search indexes, which cover only database 0.
+
+        Of one cluster's shards, only the newest definitions count: older ones may have a dropped index.
+        """
+        by_source: dict[Path, list[Definitions]] = {}
+        for file in () if self.database else self.files:
+            source = file.rdb.path.parent if file.entry or file.owned else file.rdb.path
+            by_source.setdefault(source, []).append(file.definitions())
+        newest = (max(found, key=lambda each: each.version) for found in by_source.values())
+        return [*{tuple(request): request for each in newest for request in each.requests}.values()]
 
     def keys(
         self, file: InputFile, on_library: Callable[[bytes], None] = lambda _: None

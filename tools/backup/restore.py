@@ -18,6 +18,7 @@ from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
+from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.admin.migration import retry
 from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import require_commands, require_size
@@ -244,7 +245,13 @@ class Restore:
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
 
     def _create_indexes(self) -> None:
-        if count := indexes.create(self._target.primaries()[0], self._survey.indexes):
+        """This needs all shards and the tunnels between them, which the keys and the settings do not."""
+        try:
+            count = self._patiently(lambda: indexes.create(self._target.primaries()[0], self._survey.indexes))
+        except WaitTimeoutError as error:
+            say(f"warning: search indexes are missing until you run the restore again: {error}")
+            return
+        if count:
             say(f"Created {counted(count, 'search index', 'search indexes')}.")
 
     def _save(self) -> None:
@@ -273,7 +280,7 @@ class Restore:
                 found = passes.compare(stage)
             lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
             if self._survey.indexes:
-                self._patiently(self._create_indexes)
+                self._create_indexes()
             self._patiently(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
             after = self._patiently(partial(target.histories, with_spares=True))

@@ -12,7 +12,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.backup import values
 from starling.tools.backup.duplicates import Duplicates
 from starling.tools.backup.functions import Libraries, library_name
-from starling.tools.backup.indexes import Definitions
+from starling.tools.backup.indexes import Requests
 from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.backup.large_key import LargeKey
 from starling.tools.backup.large_values import LARGE_BYTES, needs_pieces, piece_commands, stream_frame
@@ -46,7 +46,7 @@ class Survey:
         """The size of the longest string or element."""
         self.libraries: Libraries = {}
         self.ambiguous_libraries: set[str] = set()
-        self.indexes: Definitions = []
+        self.indexes: Requests = []
         self.unsupported = Findings()
         self.unfit = Findings()
         """The keys that Starling can read, but that this target cannot hold."""
@@ -68,8 +68,6 @@ class Survey:
         for file in self._inputs.files:
             file.rdb.relaxed = self._target.accepts_unknown_rdb
             file.check()
-            if not self._inputs.database:  # Indexes cover only database 0.
-                self.indexes += [each for each in file.definitions() if each not in self.indexes]
             before = self._number
             try:
                 self._read(file, stage)
@@ -78,6 +76,7 @@ class Survey:
             keys = self._number - before
             if file.entry is not None and file.entry.keys not in (None, keys):
                 raise AdminError(f"{file.rdb.path} has {keys} keys, but the manifest says {file.entry.keys}")
+        self.indexes = self._inputs.index_requests()
         if self._duplicates is not None:
             self.superseded = self._duplicates.finish()
 

@@ -115,7 +115,7 @@ class Copy:
         return Snapshots(feeds, inputs, survey, target)
 
     def _decides_indexes(self, slots: frozenset[int]) -> bool:
-        """All shards have the same search indexes, which cover only database 0."""
+        """The owner of slot 0 has every change of the search indexes, which cover only database 0."""
         return 0 in slots and not self._database
 
     def _check(self, survey: Survey, target: FrozenTarget) -> None:

@@ -9,7 +9,7 @@ import starling.cluster.commands  # noqa: F401 - importing it registers all comm
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
-from starling.protocol.search_definitions import definition_change
+from starling.protocol.search_definitions import DEFINE, definition_change
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.units import first_few
 from starling.tools.importing.indexes import IndexCopy
@@ -60,6 +60,9 @@ class StreamRouter:
             if name == b"function":
                 if self._forwards_functions:
                     self._add(0, 0, argv)
+            elif argv[0] == DEFINE:
+                if self._indexes is not None:
+                    self._indexes.define(self._writers, argv[-1])
             elif b"ft." in name and (change := definition_change(argv)):
                 if self._indexes is not None:
                     self._indexes.apply(self._writers, change)

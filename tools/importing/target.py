@@ -57,10 +57,15 @@ class ImportTarget:
 
     def require_empty(self) -> None:
         """Raises AdminError if a shard has data that does not belong to an unfinished import."""
-        for primary in self.primaries():
+        for number, primary in enumerate(self.primaries()):
             fields = info(primary)
-            if "import_stage" not in fields and (key_count(fields) or functions.installed(primary)):
-                what = counted(key_count(fields), "key") if key_count(fields) else "function libraries"
+            # The other shards keep their indexes for a moment after a flush.
+            has_indexes = number == 0 and int(fields.get("search_number_of_indexes", 0))
+            if "import_stage" not in fields and (
+                key_count(fields) or has_indexes or functions.installed(primary)
+            ):
+                other = "search indexes" if has_indexes else "function libraries"
+                what = counted(key_count(fields), "key") if key_count(fields) else other
                 raise AdminError(f"the target is not empty: {show(primary.address)} has {what}")
 
     def despite_failovers(self, attempt: Callable[[], None]) -> None:
