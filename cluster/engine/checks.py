@@ -482,6 +482,18 @@ def check_late_asking(server: Server, request: Request) -> Reply:
     return check_slot(server, request)
 
 
+def delete_dropped_documents(server: Server, request: Request) -> Reply:
+    """Keeps a write from reviving a document that FT.DROPINDEX DD has yet to delete."""
+    if (
+        server.search.deletions
+        and not request.session.database
+        and (request.any("write") or request.any("may_replicate"))
+    ):
+        for delete in server.search.deletions:
+            delete(keys_of(request.entry, request.argv, request.queued))
+    return PASS
+
+
 CHECKS: tuple[Check, ...] = (
     check_protected,
     check_authenticated,
@@ -504,6 +516,7 @@ CHECKS: tuple[Check, ...] = (
     check_hand_over,
     check_paused,
     check_late_asking,
+    delete_dropped_documents,
 )
 """The pre-execution checks, in the order in which they run. Inside MULTI, a command is queued only after it
 has passed all of them.

@@ -15,6 +15,7 @@ cdef object _NORMAL
 
 @cython.final
 cdef class FastPath:
+    cdef list _deletions
     cdef Server _server
     cdef Replication _replication
     cdef ReplicatedSlots _replicated_slots

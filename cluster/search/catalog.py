@@ -44,6 +44,8 @@ class Catalog(KeyObserver):
         self.aliases: dict[bytes, Index] = {}
         self.replies = ReplyMemory(environment.maxmemory)
         self.cursors = Cursors(self.replies)
+        self.deletions: list[Callable[[list[bytes]], None]] = []
+        """For each FT.DROPINDEX DD under way, deletes those of some keys that it has yet to reach."""
         self.postponed: list[Callable[[], None]] = []
         """Each is called once, by the next tick or drop."""
         self._requests: dict[bytes, list[list[bytes]]] = {}

@@ -166,12 +166,18 @@ class Index:
             yield []
             while ids:
                 if contents is not self.contents:
-                    raise CommandError("The index was dropped or altered before all documents were deleted")
+                    raise CommandError(
+                        "The index was dropped, altered or reloaded before all documents were deleted"
+                    )
                 batch = list(islice(ids, DELETED_KEYS))
                 ids.remove_range(0, batch[-1] + 1)
                 yield [contents.keys[id_] for id_ in batch]
         finally:
             self.deletions = [each for each in self.deletions if each is not ids]
+
+    def awaits_deletion(self, key: bytes) -> bool:
+        id_ = self.contents.ids.get(key)
+        return id_ is not None and bool([1 for ids in self.deletions if id_ in ids])
 
     # Indexing
 

@@ -75,6 +75,14 @@ class _Deletion:
         next(self._batches)
         self._waiter = Waiter(ctx.session, 0, (), lambda: _UNBLOCKED, reason=WaitReason.QUERY)
         server.waiters.add(self._waiter)
+        self._contents = index.contents
+        server.search.deletions.append(self._delete_early)
+
+    def _delete_early(self, keys: list[bytes]) -> None:
+        server, index = self._server, self._index
+        if index.contents is self._contents and server.replication.primary == self._primary:
+            for command in _delete(server, filter(index.awaits_deletion, keys), None):
+                server.runner.propagate(0, command)
 
     def schedule(self) -> None:
         self._server.host.in_foreground(self._run())
@@ -94,6 +102,7 @@ class _Deletion:
                 break
             yield
         self._batches.close()
+        server.search.deletions.remove(self._delete_early)
         if waiter.session.waiting is waiter:
             server.statistics.of(waiter.session.last_command).failed_calls += type(reply) is ErrorReply
             waiter.timeout_reply = lambda: reply

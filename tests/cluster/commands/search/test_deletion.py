@@ -43,14 +43,16 @@ def test_keys_that_are_written_meanwhile_stay_on_replicas_too(node):
     first, second, third = node.start()[:3]
     node.other.call("HSET", first, "unindexed", 1)
     node.other.call("SET", second, 1)
-    node.other.call("RENAME", third, "new")
+    assert node.other.call("EXPIRE", third, 1000) == 0
+    node.other.call("HSET", "new", "n", 1)
     assert node.finish() == b"+OK\r\n"
     replica = EngineHarness()
     for command in node.written:
         replica.call(*command)
     for each in (node.other, replica):
         assert sorted(run(each, "KEYS *")) == [first, second, b"new"]
-        assert not each.server.search
+        assert each.call("HLEN", first) == 1
+        assert not (each.server.search or each.server.search.deletions)
 
 
 def test_it_is_atomic_in_a_transaction(node):
