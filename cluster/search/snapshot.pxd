@@ -6,7 +6,8 @@ from starling.cluster.store.keyspace cimport Keyspace
 
 @cython.final
 cdef class Snapshot:
-    cdef readonly object schema, live, fields, text, sort_texts
+    cdef readonly object schema, fields, text, sort_texts
+    cdef public object live
     cdef readonly list keys
     cdef Contents _contents
     cdef Keyspace _database
