@@ -1,7 +1,7 @@
 """Runs the Search libraries with their snippets from docs/applications.md, and kills the primary under them.
 
 Each program writes in numbered rounds, and checks that its queries find what all rounds so far have written.
-It repeats a step after a closed connection, and fails on any other error.
+It repeats a step after the errors that the page lists for a failover, and fails on any other.
 """
 
 import subprocess
@@ -9,7 +9,10 @@ import sys
 from contextlib import ExitStack, contextmanager
 
 import pytest
+from redis.commands.search.field import NumericField
+from redis.commands.search.query import Query
 
+from starling.testing import Cluster
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.apps.packages import python_environment
 from tests.apps.snippets import snippet
@@ -27,16 +30,17 @@ LIBRARIES = {
     "redis-om for Node": "use_redis_om.cjs",
     "redisvl": "use_redisvl.py",
 }
+WITH_CLUSTER_CLIENT = "LangGraph", "redisvl"
 ROUNDS = 5
 WAIT_S = 180
 
 
 @contextmanager
-def running(title, port, parent):
+def running(title, port, parent, *, sharded=False):
     """Starts a library's program. Yields a function that counts its rounds, and fails if it has exited."""
     folder, program = parent / title, PROGRAMS / "search" / LIBRARIES[title]
     folder.mkdir()
-    (folder / "snippet").write_text(snippet(title, sharded=False))
+    (folder / "snippet").write_text(snippet(title, sharded=sharded))
     is_python = program.suffix == ".py"
     environment = python_environment(PACKAGES.split()) if is_python else javascript_environment()
     environment["REDIS_URL"] = f"redis://127.0.0.1:{port}"
@@ -73,6 +77,43 @@ def test_the_libraries_carry_on_when_the_primary_is_killed(tmp_path, tmp_path_fa
         wait_for_more_rounds(counters)
         cluster.kill(primary)
         wait_for_more_rounds(counters)
+
+
+def test_the_libraries_carry_on_while_shards_are_added_and_fail(tmp_path):
+    # After its failover a shard has no replica, until the last spare has synced.
+    shape = {"replicas": 1, "spares": 3, "write_acks": 1, "one_address": True}
+    timing = {"node_timeout_ms": 30_000, "cluster_write_acks_timeout_ms": 30_000, "cluster_settle_ms": 100}
+    with Cluster(**shape, **timing, cluster_fast_failover=True) as cluster, ExitStack() as stack:
+        entry, counters = cluster.primary_of("a"), []
+        for title in LIBRARIES:
+            port = entry.port if title in WITH_CLUSTER_CLIENT else entry.standalone_port
+            counters.append(stack.enter_context(running(title, port, tmp_path, sharded=True)))
+        wait_for_more_rounds(counters)
+        cluster.autopilot.scale(4)
+        cluster.autopilot.wait_stable(WAIT_S)
+        wait_for_more_rounds(counters)
+        victim = cluster.primary_of("b")
+        assert victim is not entry and len(cluster.primaries()) == 4
+        victim.kill()
+        cluster.wait_failover(WAIT_S)
+        wait_for_more_rounds(counters)
+
+
+def test_the_cluster_client_of_redis_py_needs_no_settings():
+    with Cluster(replicas=0, write_acks=0, node_timeout_ms=30_000) as cluster:
+        client = cluster.cluster_client()
+        index = client.ft("numbers")
+        index.create_index([NumericField("n")])
+        index.alter_schema_add([NumericField("m")])
+        index.aliasadd("alias")
+        for number in range(20):
+            client.hset(f"key:{number}", "n", number)
+        found = client.ft("alias").search(Query("*").sort_by("n").paging(5, 3))
+        assert (found.total, [each.n for each in found.docs]) == (20, ["5", "6", "7"])
+        assert int(index.info()["num_docs"]) == 20
+        assert client.execute_command("FT._LIST", target_nodes=client.RANDOM) == [b"numbers"]
+        index.dropindex(delete_documents=True)
+        assert client.dbsize(target_nodes=client.PRIMARIES) == 0
 
 
 @pytest.mark.modules

@@ -14,10 +14,13 @@ def embed(text, **_):
     return [rng.uniform(-1, 1) for _ in range(384)]
 
 
-def is_disconnection(error):
+def is_from_failover(error):
     """redisvl wraps the errors of redis-py."""
     return error is not None and (
-        isinstance(error, redis.ConnectionError) or is_disconnection(error.__cause__ or error.__context__)
+        isinstance(error, redis.ConnectionError)
+        or type(error) is redis.exceptions.ClusterDownError  # Its subclass MASTERDOWN is a failed query.
+        or any(text in str(error) for text in ("NOREPLICAS", "It may have been applied"))
+        or is_from_failover(error.__cause__ or error.__context__)
     )
 
 
@@ -26,7 +29,8 @@ def run(*steps):
     for number in itertools.count():
         for step in steps:
             while not succeeds(step, number):
-                pass
+                if select.select([sys.stdin], [], [], 0.05)[0]:
+                    return
         print(number, flush=True)
         if select.select([sys.stdin], [], [], 0.05)[0]:
             return
@@ -36,7 +40,8 @@ def succeeds(step, number):
     try:
         step(number)
     except Exception as error:
-        if not is_disconnection(error):
+        if not is_from_failover(error):
             raise
+        print(f"Repeating {step.__name__} after {error!r}", file=sys.stderr)
         return False
     return True

@@ -25,7 +25,7 @@ async function main() {
       await round(albums, number);
       console.log(number++);
     } catch (error) {
-      if (!disconnections.has(error)) throw error;
+      if (!disconnections.has(error) && !/NOREPLICAS|It may have been applied/.test(error.message)) throw error;
     }
   }
 }
