@@ -94,7 +94,8 @@ def _count(parts: Iterator[FilePart], found: RdbFindings, now_ms: int, report: R
     for part in parts:
         if isinstance(part, AuxField):
             name, value = part.name.decode(errors="replace"), part.value.decode(errors="replace")
-            report(f"AUX FIELD {name} = '{value}'")
+            shown = value.replace("\r\n", " ")  # The definitions of search indexes are RESP.
+            report(f"AUX FIELD {name} = '{shown}'")
             if name == "ctime":
                 found.created_s = parse_integer(part.value) or 0
         elif isinstance(part, KeyRecord):
