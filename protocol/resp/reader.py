@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, cast
+from typing import Any, Final
 
 import hiredis
 
@@ -386,11 +386,11 @@ class _ReplyError(Exception):
     """The exception class that hiredis requires for error replies."""
 
 
-def _as_reply(value: object) -> Reply:
+def _as_reply(value: Any) -> Any:
     if isinstance(value, _ReplyError):
         return ErrorReply(str(value).encode("utf-8", "surrogateescape"))
     if isinstance(value, list):
-        return [_as_reply(item) for item in value]
+        return [item if type(item) is bytes else _as_reply(item) for item in value]
     if isinstance(value, dict):
-        return {cast(bytes, key): _as_reply(item) for key, item in value.items()}
-    return cast(Reply, value)
+        return {key: _as_reply(item) for key, item in value.items()}
+    return value

@@ -26,10 +26,11 @@ class Question(NamedTuple):
 
     @classmethod
     def decode(cls, note: Sequence[bytes]) -> Question:
-        numbers = map(int, note[3].split())
-        return cls(
-            note[0], note[1], decode_slots(note[2]), dict(zip(numbers, numbers, strict=True)), note[4:]
-        )
+        followed = {}
+        if note[3]:
+            numbers = map(int, note[3].split())
+            followed = dict(zip(numbers, numbers, strict=True))
+        return cls(note[0], note[1], decode_slots(note[2]), followed, note[4:])
 
 
 class Answer(NamedTuple):
@@ -48,6 +49,7 @@ class Answer(NamedTuple):
     """The shard's part of the result, in the command's own format."""
 
 
+@lru_cache(128)
 def encode_slots(slots: int) -> bytes:
     return slots.to_bytes((slots.bit_length() + 7) // 8, "little")
 
