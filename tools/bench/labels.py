@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 
 from starling.tools.bench.records import WORKLOADS, Record
-from starling.tools.bench.workloads import search
+from starling.tools.bench.workloads import search, sharded_search
 from starling.tools.bench.workloads.cases import Case
 from starling.tools.bench.workloads.commands import COMMANDS
 from starling.tools.bench.workloads.datasets import Dataset
@@ -174,6 +174,9 @@ def _subject(row_id: str) -> str:
         return _SUBJECTS[row_id]
     if row_id in _CASES:
         return _command(_CASES[row_id], parts)
+    if family == "sharded-search":
+        nodes = "one node" if parts[1] == "1" else f"{parts[1]} shards"
+        return f"{sharded_search.SUBJECTS[parts[0]]}, on {nodes}"
     if family.startswith("search."):
         return f"{search.SUBJECTS[family.removeprefix('search.')]}, with {search.SIZES[parts[0]]:,} documents"
     return _json(family, *parts) if family.startswith("json.") else _FAMILIES[family](*parts)

@@ -15,6 +15,7 @@ from starling.tools.bench.servers import STARLING
 from starling.tools.bench.table import Cells
 from starling.tools.bench.workloads.report import command_mean, headlines
 from starling.tools.bench.workloads.sections import WORKLOADS
+from starling.tools.bench.workloads.sharded_search import NODES, SUBJECTS, costs_by_query
 
 _DIRECT = "deployed:(?!relayed).*"
 _MAIN_JSON_ROWS = r"json\.([gs]et:(whole|member|filter|descent)|numincrby|arrappend|merge):(200b|10kb|1mb)"
@@ -107,8 +108,27 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
         "Share of the ten nearest vectors found": select("search", ".*recall:.*"),
     }
     yield from (comparison(title, some, _subject) for title, some in tables.items())
+    yield _shard_costs(select("sharded-search"))
     yield comparison("Latency during other work", select("waits", ".*:longest|wait:monitored:p99"))
     yield comparison("Fixed costs of a node", select("empty", ".*:(start|memory|idle)"))
+
+
+def _shard_costs(rows: Sequence[Record]) -> str:
+    lines: list[Cells] = [
+        (
+            "CPU time of all shards together",
+            "One node",
+            "Three shards",
+            "Times one node",
+            "Each further shard",
+        )
+    ]
+    values = {each.row: float(each.starling) for each in rows if float(each.starling or 0)}
+    for name, (one, three, most) in costs_by_query(values).items():
+        further, subject = (most - three) / (NODES[2] - NODES[1]), SUBJECTS[name]
+        figures = f"{one:,.0f} µs", f"{three:,.0f} µs", f"{three / one:.1f}", f"{further:,.0f} µs"
+        lines.append((subject[0].upper() + subject[1:], *figures))
+    return table(lines, "|---|--:|--:|--:|--:|")
 
 
 def _select(rows: Sequence[Record], section: str, pattern: str = ".*") -> list[Record]:

@@ -18,6 +18,7 @@ from starling.tools.bench.workloads.documents import COUNTER, TENFOLD
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.peers import MODULES_VARIABLE
 from starling.tools.bench.workloads.production import ALL_SETTINGS
+from starling.tools.bench.workloads.sharded_search import costs_by_query
 
 Results: TypeAlias = Mapping[str, Sequence[Row]]
 """The rows of each section that has run, by the section's name."""
@@ -100,6 +101,7 @@ def _peer_headlines(results: Results) -> list[Headline]:
     found += _empty_headlines(results.get("empty", ()))
     found += _json_headlines(results.get("json", ()))
     found += _search_headlines(results.get("search", ()))
+    found += _shard_headlines(results.get("sharded-search", ()))
     found += _instruction_headlines(results.get("instructions", ()))
     if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
         found.append(_highest("flat-worst", "growth, worst", growth, None))
@@ -176,6 +178,13 @@ def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     yield from (Headline(row, row, each, 0.95) for row, each in ours.items() if "recall" in row)
     if (scan := ours.get("search.hnsw-knn:250k")) and (exact := ours.get("search.flat-knn:250k")):
         yield Headline("search-hnsw-share", "times the exact query's CPU time", scan / exact, at_most=0.2)
+
+
+def _shard_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    for name, (one, three, _) in costs_by_query(_values(rows, STARLING.name)).items():
+        if one:
+            title = f"times one node's CPU time on three shards, {name}"
+            yield Headline(f"sharded-search:{name}", title, three / one, at_most=2.0)
 
 
 def _instruction_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -291,6 +300,7 @@ def _remarks(results: Results) -> Iterator[str]:
         if (section := results.get(name.lower())) and not _ratios(section):
             yield f"To compare the {name} rows, set {MODULES_VARIABLE} to a redis-server that loads {module}."
             rows = [row for row in rows if row not in section]
+    rows = [row for row in rows if row not in results.get("sharded-search", ())]
     if alone := [row for row in _values(rows, STARLING.name) if not row.endswith(ERROR)]:
         yield f"Not counted, because no peer ran them: {', '.join(alone)}."
 

@@ -117,7 +117,7 @@ class _Run:
         for target in self.targets:
             before_s = cpu_s(target.client)
             target.client.call(*create)
-            _wait_for_index(target, self.documents)
+            wait_for_index(target, self.documents)
             spent_us[target.name] = (cpu_s(target.client) - before_s) * 1e6 / self.documents
         after = self._settled_bytes()
         grown = {name: max(after[name] - before[name], 1) / self.documents for name in after}
@@ -160,7 +160,7 @@ def _spent_us(target: Target, requests: Iterable[Request]) -> float:
     return (cpu_s(target.client, with_children=True) - before_s) * 1e6
 
 
-def _wait_for_index(target: Target, documents: int) -> None:
+def wait_for_index(target: Target, documents: int) -> None:
     deadline_s = time.monotonic() + _BUILD_TIMEOUT_S
     while time.monotonic() < deadline_s:
         ((reply,),) = exchange(target.connections, list(pipelines([[request("FT.INFO idx")]])))

@@ -23,6 +23,7 @@ from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.production import production_ids, run_production
 from starling.tools.bench.workloads.search import run_search, search_ids
 from starling.tools.bench.workloads.shapes import run_shapes, shapes
+from starling.tools.bench.workloads.sharded_search import run_sharded_search, sharded_search_ids
 from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
@@ -43,6 +44,7 @@ WORKLOADS = {
     # These run only if they are named. They need a Redis with modules, several gigabytes, or Valgrind.
     "json": Section("JSON documents", run_documents, math.inf, is_optional=True),
     "search": Section("Search", run_search, math.inf, is_optional=True),
+    "sharded-search": Section("Search across shards", run_sharded_search, math.inf, is_optional=True),
     "flat": Section(
         "Growth of the cost per item with the size of the data", run_flatness, math.inf, is_optional=True
     ),
@@ -58,5 +60,5 @@ def row_ids() -> dict[str, list[str]]:
     found = {name: [case.id for case in each] for name, each in cases.items()}
     found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
-    found |= {"json": document_ids(), "search": search_ids()}
+    found |= {"json": document_ids(), "search": search_ids(), "sharded-search": sharded_search_ids()}
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

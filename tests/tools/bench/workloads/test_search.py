@@ -7,7 +7,7 @@ import pytest
 from starling.tools.bench.records import WORKLOADS, Record
 from starling.tools.bench.results import Plan, row_of
 from starling.tools.bench.servers import STARLING
-from starling.tools.bench.workloads import search
+from starling.tools.bench.workloads import search, sharded_search
 from starling.tools.bench.workloads.overview import paragraphs
 from starling.tools.bench.workloads.peers import MODULES_VARIABLE
 from starling.tools.bench.workloads.report import headlines
@@ -58,3 +58,20 @@ def test_the_page_has_the_main_rows_and_a_summary() -> None:
     text = "\n".join(paragraphs(rows))
     assert "| Exact KNN, with 25,000 documents | 1 µs | 2 µs | 2 |" in text
     assert "| Memory of indexes | 6 |" in text
+
+
+@pytest.mark.e2e
+def test_every_query_is_measured_across_shards(monkeypatch) -> None:
+    monkeypatch.setattr(sharded_search, "NODES", (1, 2))
+    rows = sharded_search.run_sharded_search(Plan([STARLING], 1, 0, 100, requests=2))
+    assert [row.id for row in rows] == sharded_search.sharded_search_ids()
+
+
+def test_shards_are_compared_with_one_node() -> None:
+    costs = {f"sharded-search:hnsw:{nodes}": cost for nodes, cost in ((1, 100), (3, 250), (6, 370))}
+    rows = [row_of(row, " us", {"Starling": cost}) for row, cost in costs.items()]
+    assert [each.cells()[1:] for each in headlines({"sharded-search": rows})] == [
+        ("2.50", "<= 2.0", "missed")
+    ]
+    records = [Record(WORKLOADS, "Search across shards", row, "us", str(cost)) for row, cost in costs.items()]
+    assert "| HNSW query | 100 µs | 250 µs | 2.5 | 40 µs |" in "\n".join(paragraphs(records))
