@@ -32,7 +32,7 @@ def merge_tags(parts: list[list[bytes]]) -> Steps[Reply]:
     found, tags = SetReply(), merge(*parts)
     while some := dict.fromkeys(islice(tags, _ROWS_PER_STEP)):
         if found:
-            some.pop(found[-1], None)  # type: ignore[call-overload]
+            some.pop(found[-1], None)  # type: ignore[arg-type]  # a tag is bytes
             yield
         found += some
         check_tags(len(found))

@@ -87,7 +87,7 @@ class _Cluster:
         self.targets = [Target(server, stack) for server in servers]
 
     def load(self, writes: Sequence[Request]) -> None:
-        slots = [(key_slot(each[1]), each) for each in writes]
+        slots = [(key_slot(bytes(each[1])), each) for each in writes]
         for target, (first, last) in zip(self.targets, even_shares(self.nodes), strict=True):
             target.send(list(pipelines([each] for slot, each in slots if first <= slot <= last)))
 
