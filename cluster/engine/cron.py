@@ -58,7 +58,7 @@ class EngineCron:
             return
         try:
             self._retry_postponed()
-            if server.search.indexes:
+            if server.search.indexes or server.search.cursors.open:
                 server.search.tick()
             if server.tracking.is_used:
                 server.tracking.shrink(server.options.tracking_table_max_keys)

@@ -56,7 +56,7 @@ class Figures(NamedTuple):
                         total.counts[name] += int(text)
                 seen.add(node_id)
         except ValueError:
-            raise CommandError("ERR A shard sent an invalid result") from None
+            raise CommandError("ERR A shard sent a damaged part of the result") from None
         return total
 
 

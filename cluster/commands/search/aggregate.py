@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from starling.cluster.commands.search.access import (
@@ -12,8 +14,11 @@ from starling.cluster.commands.search.access import (
     run_steps,
     search_command,
 )
+from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
+from starling.cluster.commands.search.shards.share import share_of
+from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.aggregation.budget import Budget
-from starling.cluster.search.aggregation.cursors import Cursor
+from starling.cluster.search.aggregation.cursors import Cursor, Result
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import container
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, SYNTAX, CommandError
@@ -21,8 +26,13 @@ from starling.protocol.integers import parse_integer
 from starling.protocol.resp.types import OK, Reply
 
 if TYPE_CHECKING:
+    from starling.cluster.search.aggregation.request import Request
+    from starling.cluster.search.catalog import Catalog
+    from starling.cluster.search.index import Index
+    from starling.cluster.search.schema import Schema
     from starling.cluster.search.snapshot import Snapshot
     from starling.cluster.search.steps import Steps
+    from starling.protocol.search_definitions import Definitions
 
 container("FT.CURSOR", "Reads and deletes the cursors of FT.AGGREGATE", group="search", since="8.0.0")
 
@@ -30,25 +40,89 @@ container("FT.CURSOR", "Reads and deletes the cursors of FT.AGGREGATE", group="s
 @search_command("FT.AGGREGATE", "index query [option]+", flags="READONLY", complexity="O(N log N)")
 def ft_aggregate(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
     """Groups, transforms and sorts the documents that match a query."""
-    index = find_index(ctx, name, b"%b: no such index" % name[:QUOTED_BYTES_MAX])
-    from starling.cluster.search.aggregation.pipeline import Pipeline
-    from starling.cluster.search.aggregation.replies import take_reply
-    from starling.cluster.search.aggregation.request import parse_request
+    missing = b"%b: no such index" % name[:QUOTED_BYTES_MAX]
+    aggregation = _Aggregation(ctx, query, args)
+    if not ctx.server.is_sharded:
+        index = find_index(ctx, name, missing)
+        return run_query(ctx, index, partial(aggregation.run, index), aggregation.timeout_ms())
+    if share := share_of(ctx):
+        return share.query(missing, lambda _: (aggregation.run_share, aggregation.timeout_ms()))
+    timeout_ms = None
+    with suppress(CommandError):  # The shards report it, unless the index is missing or forbidden.
+        timeout_ms = aggregation.timeout_ms()
+    return fan_out(ctx, aggregation.merge, timeout_ms)
 
-    request, server, encodes = parse_request(list(args)), ctx.server, ctx.encodes_replies
 
-    def work(snapshot: Snapshot) -> Steps[Reply]:
-        cursors = server.search.cursors
-        with closing(Budget(server.search.replies)) as budget:
-            result = yield from Pipeline(snapshot, request, budget, server.random).run(query)
-            count = request.cursor_count or len(result.rows)
-            reply = yield from take_reply(result, count, ctx.session.protocol, budget, encodes=encodes)
+class _Aggregation:
+    """One request. It imports late, because a node without an index does not need those modules."""
+
+    def __init__(self, ctx: Context, query: bytes, args: tuple[bytes, ...]) -> None:
+        self._ctx, self._query, self._args, self._encodes = ctx, query, args, ctx.encodes_replies
+        self._search, self._rng = ctx.server.search, ctx.server.random
+
+    @cached_property
+    def _request(self) -> Request:
+        from starling.cluster.search.aggregation.request import parse_request
+
+        return parse_request(list(self._args))
+
+    def timeout_ms(self) -> int | None:
+        return self._request.options.timeout_ms
+
+    def run(self, index: Index, snapshot: Snapshot) -> Steps[Reply]:
+        from starling.cluster.search.aggregation.pipeline import LocalPipeline
+
+        with closing(Budget(self._search.replies)) as budget:
+            result = yield from LocalPipeline(snapshot, self._request, budget, self._rng).run(self._query)
+            return (yield from self._reply(result, budget, index.schema, lambda: index.is_dropped))
+
+    def run_share(self, snapshot: Snapshot) -> Steps[list[bytes]]:
+        from starling.cluster.search.aggregation.sharded import ShardPipeline
+
+        with closing(Budget(self._search.replies)) as budget:
+            return (yield from ShardPipeline(snapshot, self._request, budget, self._rng).part(self._query))
+
+    def merge(self, shards: FanOut) -> Calls[Reply]:
+        parts = yield from shards.gather()
+        from starling.cluster.search.aggregation.sharded import MergingPipeline
+
+        schema = shards.schema()
+        is_dropped = _watch_drop(self._search, shards.definitions, schema.name)
+        with closing(Budget(self._search.replies)) as budget:
+            pipeline = MergingPipeline(schema, self._request, budget, self._rng)
+            result = yield from pipeline.run([part.chunks for part in parts])
+            return (yield from self._reply(result, budget, schema, is_dropped))
+
+    def _reply(
+        self, result: Result, budget: Budget, schema: Schema, is_dropped: Callable[[], bool]
+    ) -> Steps[Reply]:
+        from starling.cluster.search.aggregation.replies import take_reply
+
+        ctx, request = self._ctx, self._request
+        count = request.cursor_count or len(result.rows)
+        reply = yield from take_reply(result, count, ctx.session.protocol, budget, encodes=self._encodes)
         if request.cursor_count is None:
             return reply
-        cursor = Cursor(index, result, count, request.max_idle_ms, ctx.clock.monotonic_ms())
-        return [reply, cursors.add(cursor, server.random) if result.rows else 0]
+        cursor = Cursor(schema, is_dropped, result, count, request.max_idle_ms, ctx.clock.monotonic_ms())
+        return [reply, self._search.cursors.add(cursor, self._rng) if result.rows else 0]
 
-    return run_query(ctx, index, work, request.options.timeout_ms)
+
+def _watch_drop(search: Catalog, used: Definitions, name: bytes) -> Callable[[], bool]:
+    """This node's index counts only once it has the definitions that the shards `used`, or later ones."""
+    index: Index | None = None
+
+    def is_dropped() -> bool:
+        nonlocal index
+        if index is None:
+            own = search.definitions()
+            if own.version < used.version:
+                return False
+            if own.of_index(name)[:1] == used.of_index(name)[:1]:
+                index = search.indexes[name]
+        return index is None or index.is_dropped
+
+    is_dropped()  # Finds the index now, before an equal one can replace it.
+    return is_dropped
 
 
 @search_command(
@@ -88,7 +162,7 @@ def _find_cursor(ctx: Context, text: bytes, missing: str) -> tuple[int, Cursor]:
     cursor = ctx.server.search.cursors.open.get(id_)
     if cursor is None or cursor.is_busy or cursor.has_expired(ctx.clock.monotonic_ms()):
         raise CommandError(missing)
-    check_access(ctx, cursor.index.schema)
+    check_access(ctx, cursor.schema)
     return id_, cursor
 
 

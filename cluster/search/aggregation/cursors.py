@@ -7,7 +7,7 @@ the row of another key, not even if the client deletes each batch of keys that i
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from random import Random
@@ -17,7 +17,7 @@ from starling.cluster.search.reply_memory import ReplyMemory
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.schema import Schema
 
 MAX_CURSORS_PER_INDEX = 128
 MAX_IDLE_MS = 300_000
@@ -34,7 +34,8 @@ class Result:
 
 @dataclass(slots=True, eq=False)
 class Cursor:
-    index: Index
+    schema: Schema
+    is_dropped: Callable[[], bool]
     result: Result
     count: int
     max_idle_ms: int
@@ -43,7 +44,7 @@ class Cursor:
     """A read is in progress."""
 
     def has_expired(self, now_ms: int) -> bool:
-        return self.index.is_dropped or now_ms - self.used_ms > self.max_idle_ms
+        return self.is_dropped() or now_ms - self.used_ms > self.max_idle_ms
 
 
 class Cursors:
@@ -56,7 +57,7 @@ class Cursors:
         fits the numbers of JavaScript, and Lua prints it without an exponent.
         """
         self.expire(cursor.used_ms)
-        if self.count(cursor.index.schema.name) >= MAX_CURSORS_PER_INDEX:
+        if self.count(cursor.schema.name) >= MAX_CURSORS_PER_INDEX:
             raise CommandError("Too many cursors allocated for index")
         while (id_ := rng.randrange(1, 1 << 46)) in self.open:
             pass
@@ -65,7 +66,7 @@ class Cursors:
         return id_
 
     def count(self, name: bytes) -> int:
-        return sum(cursor.index.schema.name == name for cursor in self.open.values())
+        return sum(cursor.schema.name == name for cursor in self.open.values())
 
     def remove(self, id_: int) -> None:
         self._memory.row_bytes -= self.open.pop(id_).result.size_bytes
@@ -80,7 +81,7 @@ class Cursors:
             cursor.is_busy = False
         finally:
             self._memory.row_bytes -= before_bytes - cursor.result.size_bytes
-            if cursor.is_busy or cursor.index.is_dropped or not cursor.result.rows:
+            if cursor.is_busy or cursor.is_dropped() or not cursor.result.rows:
                 self.remove(id_)
 
     def expire(self, now_ms: int) -> None:

@@ -4,11 +4,14 @@ from starling.cluster.search.aggregation.budget cimport Budget
 from starling.cluster.search.aggregation.values cimport identity, size_of
 
 
-@cython.final
 cdef class Pipeline:
-    cdef Budget _budget
-    cdef object _snapshot, _request, _rng, _total, _rows, _names, _implicit
-    cdef bint _has_documents, _has_loaded_all, _is_sorted
+    cdef readonly Budget _budget
+    cdef public object _schema, _field_names, _request, _rng, _total, _rows, _names, _implicit
+    cdef readonly bint _has_documents, _has_loaded_all, _is_sorted
+
+
+cdef class LocalPipeline(Pipeline):
+    cdef readonly object _snapshot
 
 
 cdef object _id_of(dict row)

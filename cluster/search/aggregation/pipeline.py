@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable
 from itertools import product
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.aggregation.cursors import Result
@@ -39,9 +39,12 @@ from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
+    from starling.cluster.search.schema import Schema
     from starling.cluster.search.snapshot import Snapshot
 
-_DEFAULT_SORTED_ROWS = 10
+Groups: TypeAlias = "dict[tuple[Any, ...], list[Any]]"
+"""The states of each group's reducers."""
+
 _GROUP_BYTES = 200
 """For a group, and again for the state of each of its reducers."""
 _MATCH_BYTES = 40
@@ -50,8 +53,11 @@ _UNCOUNTED_BYTES = 128
 
 
 class Pipeline:
-    def __init__(self, snapshot: Snapshot, request: Request, budget: Budget, rng: Random) -> None:
-        self._snapshot = snapshot
+    """A subclass provides the first rows, and reads their documents."""
+
+    def __init__(self, schema: Schema, request: Request, budget: Budget, rng: Random) -> None:
+        self._schema = schema
+        self._field_names = {field.name for field in schema.fields}
         self._request = request
         self._budget = budget
         self._rng = rng
@@ -64,29 +70,30 @@ class Pipeline:
         self._has_documents = True
         self._has_loaded_all = self._is_sorted = False
 
-    def run(self, query: bytes) -> Steps[Result]:
+    def _reader(self, path: bytes | None, *, is_implicit: bool = False) -> Reader:
+        """Without a path, it reads all names and values."""
+        raise NotImplementedError
+
+    def _add_stages(self) -> Steps[None]:
+        for stage in self._request.stages:
+            if isinstance(stage, Load):
+                self._add_load(stage)
+            elif isinstance(stage, Apply):
+                yield from self._add_apply(stage)
+            elif isinstance(stage, Group):
+                self._add_group(stage)
+            else:
+                self._add_arrange(stage)
+
+    def _result(self, keys: list[bytes] | None) -> Steps[Result]:
         """The result's total counts the matches, or the groups of the last GROUPBY."""
-        snapshot, request = self._snapshot, self._request
-        tree = parse_query(query, snapshot.schema, request.options)
-        found = yield from find(snapshot, tree, request.options)
-        self._total = len(found.ids)
-        self._names = {*found.distances, *([b"__score"] if request.adds_scores else [])}
-        self._rows = self._matches(tree, found)
         try:
-            for stage in request.stages:
-                if isinstance(stage, Load):
-                    self._add_load(stage)
-                elif isinstance(stage, Apply):
-                    yield from self._add_apply(stage)
-                elif isinstance(stage, Group):
-                    self._add_group(stage)
-                else:
-                    self._add_arrange(stage)
-            if request.only_counts:  # The groups are counted before the first row comes out.
+            yield from self._add_stages()
+            if self._request.only_counts:  # The groups are counted before the first row comes out.
                 self._rows = iter(()) if self._has_documents else limit(self._rows, 1, 0)
             # As in Redis, a cursor skips deleted keys unless its rows were grouped or sorted.
-            skips = request.cursor_count is not None and self._has_documents and not self._is_sorted
-            result = yield from pack(self._rows, self._budget, snapshot.keys if skips else None)
+            skips = self._request.cursor_count is not None and self._has_documents and not self._is_sorted
+            result = yield from pack(self._rows, self._budget, keys if skips else None)
         finally:
             self._rows = iter(())  # The generators refer to this object, and the cycle would keep their rows.
         result.total = self._total
@@ -97,7 +104,7 @@ class Pipeline:
             raise CommandError("LOAD cannot be applied after projectors or reducers")
         if stage.paths is None:
             self._has_loaded_all = True
-            self._rows = self._load_all(self._rows, self._names - self._implicit)
+            self._rows = self._load_all(self._rows, self._reader(None), self._names - self._implicit)
         else:
             kept = self._names - self._implicit
             self._read(
@@ -106,11 +113,7 @@ class Pipeline:
             self._implicit -= stage.paths.keys()
 
     def _read(self, paths: dict[bytes, bytes], *, is_implicit: bool) -> None:
-        dialect, keeps_text = self._request.options.dialect, self._has_loaded_all
-        readers = [
-            (name, reader(self._snapshot, path, dialect, is_implicit=is_implicit, keeps_text=keeps_text))
-            for name, path in paths.items()
-        ]
+        readers = [(name, self._reader(path, is_implicit=is_implicit)) for name, path in paths.items()]
         if readers:
             self._names.update(paths)
             self._rows = self._load(self._rows, readers)
@@ -118,9 +121,9 @@ class Pipeline:
     def _require(self, names: Iterable[bytes], error: str) -> None:
         """Loads the schema's fields on first use. After `LOAD *`, any field of a hash may exist."""
         missing = {name: name for name in names if name not in self._names}
-        takes_any = self._has_loaded_all and not self._snapshot.schema.is_json
+        takes_any = self._has_loaded_all and not self._schema.is_json
         for name in missing:
-            if not self._has_documents or not (takes_any or self._snapshot.field(name)):
+            if not self._has_documents or not (takes_any or name in self._field_names):
                 raise CommandError(error.format(printable(name)))
         self._read(missing, is_implicit=True)
         self._implicit.update(missing)
@@ -144,15 +147,127 @@ class Pipeline:
             if name in self._names:
                 raise CommandError(f"Property `{printable(name)}` specified more than once")
             self._names.add(name)
-        self._rows = self._group(self._rows, stage, reducers)
+        self._rows = self._reduce(self._grouped(self._rows, stage.names, reducers), stage, reducers)
 
     def _add_arrange(self, stage: Arrange) -> None:
-        count = stage.count or _DEFAULT_SORTED_ROWS
         if stage.keys is not None:
             self._require((name for name, _ in stage.keys), "Property `{}` not loaded nor in schema")
             self._is_sorted = True
-            self._rows = sort(self._rows, stage.keys, stage.offset + count, self._budget)
-        self._rows = limit(self._rows, stage.offset, count)
+        self._rows = self._arranged(self._rows, stage)
+
+    def _arranged(self, rows: Rows, stage: Arrange) -> Rows:
+        if stage.keys is not None:
+            rows = sort(rows, stage.keys, stage.end(), self._budget)
+        return limit(rows, stage.offset, stage.end() - stage.offset)
+
+    def _load(self, rows: Rows, readers: list[tuple[bytes, Reader]]) -> Rows:
+        budget, work = self._budget, 5 if self._schema.is_json else 1
+        for row in rows:
+            row_bytes = 0
+            if row is not None:
+                id_ = _id_of(row)
+                for name, read in readers:
+                    size_bytes = 0
+                    if (value := read(id_)) is not ABSENT:
+                        row[name] = value
+                        if (size_bytes := size_of(value)) > _UNCOUNTED_BYTES:
+                            budget.hold(size_bytes)
+                            row_bytes += size_bytes
+                    if budget.should_yield(work + size_bytes // BYTES_PER_WORK):
+                        yield None
+            yield row
+            if row_bytes:
+                budget.free(row_bytes)
+
+    def _load_all(self, rows: Rows, read: Reader, kept: set[bytes]) -> Rows:
+        for row in rows:
+            if row is not None:
+                flat = read(_id_of(row))
+                for name, text in zip(flat[::2], flat[1::2], strict=True):
+                    if name not in kept:
+                        row[name] = shown_as(old, text) if isinstance(old := row.get(name), float) else text
+                    if self._budget.should_yield(1 + len(text) // BYTES_PER_WORK):
+                        yield None
+            yield row
+
+    def _apply(self, rows: Rows, expression: Expression, name: bytes | None, work: int) -> Rows:
+        budget = self._budget
+        for row in rows:
+            if row is None or budget.should_yield(work):
+                yield None
+            if row is None:
+                continue
+            value = expression(row)
+            if name is not None:
+                row[name] = value
+                budget.hold(size_bytes := size_of(value))
+                yield row
+                budget.free(size_bytes)
+            elif value:
+                yield row
+
+    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[Reducer]) -> Steps[Groups]:
+        budget, work = self._budget, 1 + len(names) + len(reducers)
+        groups: Groups = {}
+        for row in rows:
+            if row is None:
+                yield None
+                continue
+            for key in _group_keys(row, names):
+                states = groups.get(key)
+                if states is None:
+                    states = groups[key] = self._new_states(key, len(reducers))
+                for at, reducer in enumerate(reducers):
+                    states[at] = reducer.add(states[at], row)
+                if budget.should_yield(work):
+                    yield None
+        return groups
+
+    def _new_states(self, key: tuple[Any, ...], count: int) -> list[Any]:
+        self._budget.hold(_GROUP_BYTES * (1 + count) + sum(map(size_of, key)))
+        return [None] * count
+
+    def _reduce(self, grouping: Steps[Groups], stage: Group, reducers: list[Reducer]) -> Rows:
+        budget, work = self._budget, 1 + len(stage.names) + len(reducers)
+        groups = yield from grouping
+        self._total = len(groups)
+        for key, states in groups.items():
+            row = dict(zip(stage.names, key, strict=True))
+            for each, reducer, state in zip(stage.reducers, reducers, states, strict=True):
+                row[each.name] = reducer.empty if state is None else (yield from reducer.finish(state))
+                if budget.should_yield(1):
+                    yield None
+            states.clear()
+            yield row
+            if budget.should_yield(work):
+                yield None
+
+
+class LocalPipeline(Pipeline):
+    """Its rows are the matches in a snapshot."""
+
+    def __init__(self, snapshot: Snapshot, request: Request, budget: Budget, rng: Random) -> None:
+        super().__init__(snapshot.schema, request, budget, rng)
+        self._snapshot = snapshot
+
+    def run(self, query: bytes) -> Steps[Result]:
+        yield from self._find(query)
+        return (yield from self._result(self._snapshot.keys))
+
+    def _find(self, query: bytes) -> Steps[Node]:
+        request = self._request
+        tree = parse_query(query, self._schema, request.options)
+        found = yield from find(self._snapshot, tree, request.options)
+        self._total = len(found.ids)
+        self._names = {*found.distances, *([b"__score"] if request.adds_scores else [])}
+        self._rows = self._matches(tree, found)
+        return tree
+
+    def _reader(self, path: bytes | None, *, is_implicit: bool = False) -> Reader:
+        snapshot, dialect = self._snapshot, self._request.options.dialect
+        if path is None:
+            return lambda id_: load_all(snapshot, id_, dialect)
+        return reader(snapshot, path, dialect, is_implicit=is_implicit, keeps_text=self._has_loaded_all)
 
     def _matches(self, tree: Node, found: Found) -> Rows:
         """Ids differ between nodes, so the rows start in the order of their keys, or of a KNN's distances."""
@@ -182,88 +297,15 @@ class Pipeline:
         """Returns fewer if a LIMIT comes before every stage that drops or reorders rows."""
         for stage in self._request.stages:
             if isinstance(stage, Arrange) and stage.keys is None:
-                return min(count, stage.offset + (stage.count or _DEFAULT_SORTED_ROWS))
+                return min(count, stage.end())
             if not isinstance(stage, Load) and not (isinstance(stage, Apply) and stage.name is not None):
                 break
         return count
 
-    def _load(self, rows: Rows, readers: list[tuple[bytes, Reader]]) -> Rows:
-        budget, work = self._budget, 5 if self._snapshot.schema.is_json else 1
-        for row in rows:
-            row_bytes = 0
-            if row is not None:
-                id_ = _id_of(row)
-                for name, read in readers:
-                    size_bytes = 0
-                    if (value := read(id_)) is not ABSENT:
-                        row[name] = value
-                        if (size_bytes := size_of(value)) > _UNCOUNTED_BYTES:
-                            budget.hold(size_bytes)
-                            row_bytes += size_bytes
-                    if budget.should_yield(work + size_bytes // BYTES_PER_WORK):
-                        yield None
-            yield row
-            if row_bytes:
-                budget.free(row_bytes)
 
-    def _load_all(self, rows: Rows, kept: set[bytes]) -> Rows:
-        for row in rows:
-            if row is not None:
-                flat = load_all(self._snapshot, _id_of(row), self._request.options.dialect)
-                for name, text in zip(flat[::2], flat[1::2], strict=True):
-                    if name not in kept:
-                        row[name] = shown_as(old, text) if isinstance(old := row.get(name), float) else text
-                    if self._budget.should_yield(1 + len(text) // BYTES_PER_WORK):
-                        yield None
-            yield row
-
-    def _apply(self, rows: Rows, expression: Expression, name: bytes | None, work: int) -> Rows:
-        budget = self._budget
-        for row in rows:
-            if row is None or budget.should_yield(work):
-                yield None
-            if row is None:
-                continue
-            value = expression(row)
-            if name is not None:
-                row[name] = value
-                budget.hold(size_bytes := size_of(value))
-                yield row
-                budget.free(size_bytes)
-            elif value:
-                yield row
-
-    def _group(self, rows: Rows, stage: Group, reducers: list[Reducer]) -> Rows:
-        budget, work = self._budget, 1 + len(stage.names) + len(reducers)
-        groups: dict[tuple[Any, ...], list[Any]] = {}
-        for row in rows:
-            if row is None:
-                yield None
-                continue
-            for key in _group_keys(row, stage.names):
-                states = groups.get(key)
-                if states is None:
-                    budget.hold(_GROUP_BYTES * (1 + len(reducers)) + sum(map(size_of, key)))
-                    states = groups[key] = [None] * len(reducers)
-                for at, reducer in enumerate(reducers):
-                    states[at] = reducer.add(states[at], row)
-                if budget.should_yield(work):
-                    yield None
-        self._total = len(groups)
-        for key, states in groups.items():
-            row = dict(zip(stage.names, key, strict=True))
-            for each, reducer, state in zip(stage.reducers, reducers, states, strict=True):
-                row[each.name] = reducer.empty if state is None else (yield from reducer.finish(state))
-                if budget.should_yield(1):
-                    yield None
-            states.clear()
-            yield row
-            if budget.should_yield(work):
-                yield None
-
-
-def _id_of(row: dict[bytes, Any]) -> int:
-    return int(row[ID])
+def _id_of(row: dict[bytes, Any]) -> Any:
+    id_ = row[ID]
+    return int(id_) if type(id_) is float else id_
 
 
 def _group_keys(row: Row, names: list[bytes]) -> Iterable[tuple[Any, ...]]:

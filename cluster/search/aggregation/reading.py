@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from starling.cluster.search.aggregation.values import Value, shown_as, to_number
+from starling.cluster.search.aggregation.values import Value, items_of, shown_as, to_number
 from starling.cluster.search.loading import path_reader
 from starling.cluster.search.words import folded
 from starling.cluster.store.json.nodes import kind_of
@@ -14,7 +14,8 @@ from starling.cluster.store.json.scalars import unquoted
 if TYPE_CHECKING:
     from starling.cluster.search.snapshot import Snapshot
 
-ABSENT = object()
+ABSENT = items_of(())
+"""No property of a document is a list."""
 Reader: TypeAlias = Callable[[int], Any]
 """Returns the Value for a document's id, or ABSENT."""
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
+from heapq import heappop, heappush
+from operator import itemgetter
 from random import Random
 from typing import Any
 
@@ -10,6 +13,7 @@ from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.aggregation.ordering import sort_key, sorted_in_steps
 from starling.cluster.search.aggregation.request import Reduce, unsigned
 from starling.cluster.search.aggregation.values import (
+    RANK,
     Row,
     Value,
     identity,
@@ -22,6 +26,7 @@ from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
 MAX_SAMPLE = 1000
+_DRAW_BYTES = 128
 
 
 class Reducer:
@@ -48,6 +53,14 @@ class Reducer:
     def _add_number(self, state: Any, number: float) -> Any:
         raise NotImplementedError
 
+    def pieces(self, state: Any) -> Iterable[Any]:
+        """Splits a shard's state, which is not None, into small values for merge()."""
+        return (state,)
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        """Returns the next state, like add()."""
+        return self._add_number(state, float(piece))
+
     def finish(self, state: Any) -> Steps[Value]:
         yield from ()
         result: Value = self._result(state)
@@ -57,16 +70,16 @@ class Reducer:
         return state
 
 
-class _Count(Reducer):
+class _Sum(Reducer):
+    def _add_number(self, state: Any, number: float) -> Any:
+        return (state or 0.0) + number
+
+
+class _Count(_Sum):
     arguments = range(1)
 
     def add(self, state: Any, _row: Row) -> Any:
         return (state or 0.0) + 1
-
-
-class _Sum(Reducer):
-    def _add_number(self, state: Any, number: float) -> Any:
-        return (state or 0.0) + number
 
 
 class _Min(Reducer):
@@ -86,6 +99,10 @@ class _Average(Reducer):
         number = to_number(row.get(self.names[0])) or 0.0
         return (state[0] + number, state[1] + 1) if state else (number, 1)
 
+    def merge(self, state: Any, piece: Any) -> Any:
+        total, count = state or (0.0, 0)
+        return total + piece[0], count + piece[1]
+
     def _result(self, state: Any) -> Any:
         return state[0] / state[1]
 
@@ -97,6 +114,11 @@ class _Deviation(Reducer):
         count, mean, squares = state or (0, 0.0, 0.0)
         new_mean = mean + (number - mean) / (count + 1)
         return count + 1, new_mean, squares + (number - mean) * (number - new_mean)
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        count, mean, squares = state or (0, 0.0, 0.0)
+        share, gap = piece[0] / (count + piece[0]), piece[1] - mean
+        return count + piece[0], mean + gap * share, squares + piece[2] + count * share * gap * gap
 
     def _result(self, state: Any) -> Any:
         return math.sqrt(abs(state[2]) / (state[0] - 1)) if state[0] > 1 else 0.0
@@ -119,6 +141,9 @@ class _Quantile(Reducer):
         state.append(number)
         return state
 
+    def pieces(self, state: Any) -> Any:
+        return state
+
     def finish(self, state: Any) -> Steps[Value]:
         self._budget.work += len(state)
         numbers = yield from sorted_in_steps(state)
@@ -126,7 +151,7 @@ class _Quantile(Reducer):
 
 
 class _Distinct(Reducer):
-    """The state has the size of each value."""
+    """The state has the RANK of each value's first row."""
 
     def add(self, state: Any, row: Row) -> Any:
         state, value = state or {}, identity(row.get(self.names[0]))
@@ -134,16 +159,45 @@ class _Distinct(Reducer):
         self._budget.work += size_bytes // BYTES_PER_WORK
         if value is not None and value not in state:
             self._budget.hold(size_bytes)
-            state[value] = size_bytes
+            state[value] = row.get(RANK)
         return state
+
+    def pieces(self, state: Any) -> Any:
+        return state
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        return self.add(state, {self.names[0]: piece})
 
     def _result(self, state: Any) -> Any:
         return float(len(state))
 
 
 class _List(_Distinct):
-    def _result(self, state: Any) -> Any:
-        return items_of(state, sum(state.values()))
+    empty = items_of(())
+
+    def pieces(self, state: Any) -> Any:
+        return state.items()
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        state, value, rank = state or {}, identity(piece[0]), piece[1]
+        if value not in state:
+            self._budget.hold(size_of(piece))
+        if value not in state or rank < state[value][0]:
+            state[value] = rank, value  # An equal value can be shown differently.
+        return state
+
+    def finish(self, state: Any) -> Steps[Value]:
+        values, size_bytes = state, 0
+        if next(iter(state.values()), None):  # It was merged.
+            ranked = yield from sorted_in_steps([*state.values()])
+            values = map(itemgetter(1), ranked)
+        items = []
+        for value in values:
+            items.append(value)
+            size_bytes += size_of(value)
+            if self._budget.should_yield(1):
+                yield
+        return items_of(items, size_bytes)
 
 
 class _First(Reducer):
@@ -162,20 +216,27 @@ class _First(Reducer):
     def add(self, state: Any, row: Row) -> Any:
         if self.names[1:] and self.names[0] not in row:
             return state
-        value, by = row.get(self.names[0]), row.get(self.names[1]) if self.names[1:] else None
-        key = sort_key(row, self.names[1], self._is_descending) if self.names[1:] else ()
+        key: tuple[Any, ...] = sort_key(row, self.names[1], self._is_descending) if self.names[1:] else ()
+        key += (row.get(RANK),)
         if state and not key < state[1]:
             return state
+        value, by = row.get(self.names[0]), row.get(self.names[1], math.nan) if self.names[1:] else None
         size_bytes = size_of(value) + size_of(by)
         self._budget.hold(size_bytes - (state[2] if state else 0))
-        return value, key, size_bytes
+        return value, key, size_bytes, by
+
+    def pieces(self, state: Any) -> Any:
+        return [(state[1][-1], state[0], state[3])]
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        return self.add(state, dict(zip([RANK, *self.names], piece, strict=False)))
 
     def _result(self, state: Any) -> Any:
         return state[0]
 
 
 class _Sample(Reducer):
-    """Reservoir sampling."""
+    """Keeps a heap of the values that drew the highest random numbers, so that samples can be merged."""
 
     arguments = range(2, 3)
     empty = items_of(())
@@ -186,22 +247,27 @@ class _Sample(Reducer):
             raise CommandError("Bad arguments for <sample size>: Could not convert argument to expected type")
         if size > MAX_SAMPLE:
             raise CommandError("Sample size too large")
-        self._size = size
+        self._size, self._seen = size, 0
 
     def add(self, state: Any, row: Row) -> Any:
         value = row.get(self.names[0])
-        if value is None:
-            return state
-        sample: list[Value] = state[0] if state else []
-        seen = state[1] if state else 0
-        at = seen if seen < self._size else self._rng.randrange(seen + 1)
-        if at < self._size:
-            self._budget.hold(size_of(value) - sum(map(size_of, sample[at : at + 1])))
-            sample[at : at + 1] = [value]
-        return sample, seen + 1
+        return state if value is None else self.merge(state, (self._rng.random(), row.get(RANK), value))
+
+    def pieces(self, state: Any) -> Any:
+        return [(draw, rank, value) for draw, rank, _, value in state]
+
+    def merge(self, state: Any, piece: Any) -> Any:
+        state, (draw, rank, value) = state or [], piece
+        self._seen += 1
+        heappush(state, (draw, rank, self._seen, value))
+        if len(state) > self._size:
+            self._budget.free(_DRAW_BYTES + size_of(heappop(state)[3]))
+        self._budget.hold(_DRAW_BYTES + size_of(value))
+        return state
 
     def _result(self, state: Any) -> Any:
-        return items_of(state[0])
+        self._budget.work += len(state)
+        return items_of([each[3] for each in sorted(state, key=itemgetter(1, 2))])
 
 
 _REDUCERS: dict[str, type[Reducer]] = {

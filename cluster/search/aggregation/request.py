@@ -14,6 +14,7 @@ MAX_ARGUMENTS = 4096
 MAX_STAGES = 128
 MAX_SORT_KEYS = 8
 MAX_PIPELINE_BYTES = 65_536
+_DEFAULT_SORTED_ROWS = 10
 _NO_ARGUMENT = "Expected an argument, but none provided"
 
 
@@ -48,6 +49,9 @@ class Arrange:
     keys: list[tuple[bytes, bool]] | None = None
     offset: int = 0
     count: int = 0
+
+    def end(self) -> int:
+        return self.offset + (self.count or _DEFAULT_SORTED_ROWS)
 
 
 @dataclass(slots=True)

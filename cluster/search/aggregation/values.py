@@ -16,7 +16,11 @@ Rows: TypeAlias = "Iterator[Row | None]"
 """The output of a stage. None ends a step, and the later stages pass it on."""
 
 ID: Any = object()
-"""Until GROUPBY, a row has the id of its document under this key, which no name can equal."""
+"""Until GROUPBY, a row has the id of its document under this key, which no name can equal. A row that
+came from a shard has the values that later stages read from its document there instead.
+"""
+RANK: Any = object()
+"""On a shard, a row also has a value that orders it among the matches of all shards."""
 
 _MAX_NUMBER_BYTES = 400
 _UNDERSCORE = ord("_")

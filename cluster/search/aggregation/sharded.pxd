@@ -1,0 +1,1 @@
+from starling.cluster.search.aggregation.values cimport identity, size_of

@@ -1,0 +1,135 @@
+"""FT.AGGREGATE and FT.CURSOR give the same replies in a sharded cluster as on a single node."""
+
+import shlex
+import struct
+from random import Random
+
+import pytest
+
+from starling.cluster.search.aggregation import sharded
+from starling.protocol.resp.reader import ReplyReader
+from tests.cluster.node.simulated import is_error
+from tests.support.aggregate_requests import AggregateRequests
+from tests.support.local import Local, to_argv
+from tests.support.search_shards import CREATE, TAGGED_SLOT, Shards
+
+pytestmark = pytest.mark.slow
+
+SCHEMA = "n NUMERIC t TAG SORTABLE x TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE"
+QUERIES = (
+    *("*", "*", "*", "@n:[2 9]", "@n:[99 99]", "@v:[VECTOR_RANGE 0.1 $v]=>{$YIELD_DISTANCE_AS: d}"),
+    *(f"*=>[KNN {count} @v $v AS d]" for count in (0, 9, 58)),
+)
+STAGES = (
+    *("LOAD *", "LOAD 3 __key n x", "LOAD 1 t", "FILTER @n>1", "FILTER @x>0", "APPLY upper(@x) AS u"),
+    *("APPLY split(@t) AS t", "APPLY sqrt(@n-2) AS t", "LIMIT 0 0", "LIMIT 0 2", "LIMIT 3 20", "LIMIT 1"),
+    *("SORTBY 1 @x", "SORTBY 2 @n DESC", "SORTBY 3 @t DESC @n MAX 30", "WITHCURSOR COUNT 7", "GROUPBY 1 @n"),
+    "GROUPBY 1 @t REDUCE TOLIST 1 @n REDUCE FIRST_VALUE 1 @x AS x REDUCE COUNT 0 AS n",
+    "GROUPBY 0 REDUCE FIRST_VALUE 4 @x BY @n DESC REDUCE RANDOM_SAMPLE 2 @x 99 REDUCE TOLIST 1 @t AS t",
+    "GROUPBY 1 @n REDUCE FIRST_VALUE 3 @t BY @x REDUCE COUNT_DISTINCT 1 @t REDUCE TOLIST 1 @x",
+    "GROUPBY 0 REDUCE STDDEV 1 @n REDUCE QUANTILE 2 @n 0.5 REDUCE AVG 1 @x REDUCE MIN 1 @x REDUCE MAX 1 @n",
+)
+CURSOR = "FT.AGGREGATE", "idx", "*", "LOAD", "1", "__key", "WITHCURSOR", "COUNT", "1"
+
+
+class Pair:
+    """A sharded cluster and a single node with the same documents."""
+
+    def __init__(self, protocol, setup):
+        self.shards, self.local = Shards(4), Local(protocol=protocol)
+        self.clients = [self.shards.client(host.host) for host in self.shards.hosts]
+        for client in self.clients:
+            client.call("HELLO", str(protocol))
+        for argv in map(to_argv, setup):
+            self.local.call(*argv)
+            assert any(not is_error(client.call(*argv), b"") for client in self.clients)
+
+    def call_single(self, *argv):
+        reader = ReplyReader()
+        reader.feed(self.local.raw(*argv))
+        return reader.replies()[0]
+
+    def compare(self, argv):
+        self.clients.append(client := self.clients.pop(0))
+        assert pages(client.call, to_argv(argv)) == pages(self.call_single, to_argv(argv)), argv
+
+
+def pages(call, argv):
+    reply, earlier = call(*argv), []
+    while b"WITHCURSOR" in argv and type(reply) is list and reply[1]:
+        earlier.append(reply[0])
+        reply = call("FT.CURSOR", "READ", argv[1], str(reply[1]))
+    return [*earlier, reply]
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_ordinary_pipelines(protocol):
+    requests = AggregateRequests(protocol)
+    pair = Pair(protocol, requests.setup())
+    for _ in range(200):
+        pair.compare(requests.request())
+    pair.compare(["FT.AGGREGATE", "unknown", "*", "LIMIT"])
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_ties_errors_and_vectors_while_a_slot_moves(protocol, monkeypatch):
+    monkeypatch.setattr(sharded, "_CHUNK_BYTES", 200)
+    rng, setup = Random(protocol), [f"FT.CREATE i PREFIX 1 d: SCHEMA {SCHEMA}".split()]
+    for number in range(60):
+        vector = struct.pack("<2f", rng.randrange(3), rng.randrange(3))
+        fields = ["n", rng.choice(["1", "2", "2.0", "3", "7"]), "t", rng.choice(["a", "B", "b,a", "c,a,c"])]
+        fields += rng.choices([["x", number], ["x", f"word{number}"], []], (6, 1, 1))[0]
+        setup.append(["HSET", f"d:{number}" + "{b}" * (number % 8 == 0), "v", vector, *fields])
+    pair, options = Pair(protocol, setup), ["PARAMS", 2, "v", struct.pack("<2f", 1, 2), "DIALECT", 2]
+    for _ in pair.shards.move_by_key(TAGGED_SLOT, *pair.shards.hosts[:2]):
+        for _ in range(20):
+            stages = shlex.split(" ".join(rng.sample(STAGES, rng.randint(1, 3))))
+            pair.compare(["FT.AGGREGATE", "i", rng.choice(QUERIES), *stages, *options])
+    for host in pair.shards.hosts:
+        memory = host.node.server.search.replies
+        assert memory.row_bytes == memory.size_bytes == 0
+
+
+def test_cursors_check_permissions_and_end_with_their_index():
+    shards = Shards(4)
+    reads = [(host, ("FT.CURSOR", "READ", "idx", str(host.call(*CURSOR)[1]))) for host in shards.hosts]
+    assert shards.hosts[0].call("FT.ALTER", "idx", "SCHEMA", "ADD", "more", "TAG") == b"OK"
+    for host, read in reads:
+        assert host.call(*read)[0] == [25, [b"__key", b"doc:1"]]
+        client = shards.client(host.host)
+        client.call("ACL", "SETUSER", "other", "on", "nopass", "+@all", "~other:*")
+        client.call("AUTH", "other", "any")
+        assert is_error(client.call(*read), b"NOPERM")
+    assert shards.hosts[1].call("FT.DROPINDEX", "idx") == shards.hosts[1].call(*CREATE) == b"OK"
+    shards.until(lambda: not any(host.node.server.search.cursors.open for host in shards.hosts), 1000)
+    assert {host.call(*read) for host, read in reads} == {b"Cursor not found"}
+
+
+def test_a_node_without_the_index_keeps_a_cursor():
+    shards = Shards(4)
+    replica = shards.hosts[3]
+    shards.run(100)
+    replica.node.server.search.clear()
+    read = "FT.CURSOR", "READ", "idx", str(replica.call(*CURSOR)[1])
+    assert replica.call(*read)[0] == [25, [b"__key", b"doc:1"]]
+    assert replica.call("FT.DROPINDEX", "idx") == b"OK"
+    shards.until(lambda: not replica.node.server.search.cursors.open, 1000)
+
+
+@pytest.mark.parametrize("stage", ["SORTBY 1 @n MAX 1 LOAD *", "GROUPBY 0 REDUCE AVG 1 @n"])
+def test_parts_are_small_and_a_damaged_one_gives_an_error(stage, monkeypatch):
+    shards, run = Shards(), sharded.MergingPipeline.run
+    damages = [
+        lambda _head, _body: [],
+        lambda head, _body: [head],
+        lambda head, body: [head[:-3], body],
+        *(lambda head, body, byte=byte: [head, bytes([byte]) * len(body)] for byte in b"_,$*=?"),
+    ]
+
+    def damaged(self, parts):
+        assert all(len(body) < 150 for _, body in parts)
+        return run(self, [damages.pop()(*parts[0]), *parts[1:]])
+
+    monkeypatch.setattr(sharded.MergingPipeline, "run", damaged)
+    while damages:
+        assert is_error(shards.hosts[0].call("FT.AGGREGATE", "idx", "*", *stage.split()), b"ERR A shard sent")
