@@ -9,6 +9,7 @@ import sys
 from contextlib import ExitStack, contextmanager
 
 import pytest
+from redis.commands.search.aggregation import AggregateRequest
 from redis.commands.search.field import NumericField
 from redis.commands.search.query import Query
 
@@ -111,6 +112,10 @@ def test_the_cluster_client_of_redis_py_needs_no_settings():
         found = client.ft("alias").search(Query("*").sort_by("n").paging(5, 3))
         assert (found.total, [each.n for each in found.docs]) == (20, ["5", "6", "7"])
         assert int(index.info()["num_docs"]) == 20
+        pages = [index.aggregate(AggregateRequest().load("@n").cursor(3))]
+        while pages[-1].cursor.cid:
+            pages.append(index.aggregate(pages[-1].cursor))
+        assert sorted(int(row[1]) for page in pages for row in page.rows) == [*range(20)]
         assert client.execute_command("FT._LIST", target_nodes=client.RANDOM) == [b"numbers"]
         index.dropindex(delete_documents=True)
         assert client.dbsize(target_nodes=client.PRIMARIES) == 0
