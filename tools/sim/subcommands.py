@@ -24,7 +24,7 @@ from starling.tools.sim.autopilot.run import DURATION_MS as AUTOPILOT_DURATION_M
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.cores.fault_search import SeedFailure, try_seed
 from starling.tools.sim.cores.goals import GoalResult, goals_at, measure_goals, sizes
-from starling.tools.sim.cores.measure import PAUSED_SHARE, Case, Outcome, with_seed
+from starling.tools.sim.cores.measure import PAUSED_SHARE, Case, Outcome
 from starling.tools.sim.cores.plot import save as save_plot
 from starling.tools.sim.cores.runs import MEASURES, invalid_reason, measured, percentiles
 from starling.tools.sim.cores.scenario import play
@@ -184,7 +184,7 @@ def sim(
         raise typer.BadParameter(reason, param_hint="--nodes")
     if plot is not None:
         require_matplotlib()
-    cases = [with_seed(case, seed + number) for number in range(seeds)]
+    cases = [replace(case, seed=seed + number) for number in range(seeds)]
     outcomes = list(progress(measured(scenario, cases), seeds, scenario))
     if plot is not None:
         save_plot(plot, {f"{scenario}, {nodes} nodes": outcomes})

@@ -360,8 +360,7 @@ class CoreCluster(BusSimulation):
         self._after_input(replica)
 
     def _refused(self, address: Address, node: SimNode) -> None:
-        node.core.execute(node.now_ms(self.now_us), ConnectionRefused(address.host, address.port))
-        self._after_input(node)
+        self.run_admin(node.name, ConnectionRefused(address.host, address.port))
 
     def power_cut(self, name: str) -> None:
         """Kills a node and discards the changes to its nodes.conf that were not fsynced."""
@@ -517,8 +516,7 @@ class CoreCluster(BusSimulation):
         named = (each for each in self.nodes.values() if each.core.settings.announce_hostname == effect.name)
         hosts = tuple(each.address.host for each in named)
         if node.is_running:
-            node.core.execute(node.now_ms(self.now_us), HostnameResolved(effect.node_id, hosts))
-            self._after_input(node)
+            self.run_admin(node.name, HostnameResolved(effect.node_id, hosts))
 
     def _persist(self, node: SimNode, effect: Persist) -> None:
         if self.keeps_disks:

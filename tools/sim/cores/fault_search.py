@@ -215,18 +215,13 @@ def run_checked(commands: list[str]) -> tuple[str, list[str]] | None:
     Returns None if they hold, and otherwise the reason for the failure and the nodes' log up to that point.
     """
     script = Script(prepare=Invariants)
-    log_lines: list[str] = []
     try:
-        for command in commands:
-            try:
-                script.run([command])
-            finally:
-                log_lines += script.printed
+        script.run(commands)
         check_converged(
             script.cluster, covered=not any(command.startswith(_LOSES_SLOTS) for command in commands)
         )
     except Exception as error:
-        return reason_of(error), log_lines
+        return reason_of(error), script.printed
     return None
 
 

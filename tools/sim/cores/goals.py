@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from starling.tools.sim.cores.measure import Case, Outcome, with_seed
+from starling.tools.sim.cores.measure import Case, Outcome
 from starling.tools.sim.cores.runs import measured, percentile
 
 SEEDS = {100: 200, 1000: 50, 10_000: 3}
@@ -107,21 +107,17 @@ def measure_goals(
     `seeds` is the number of runs per measurement, or 0 for the default. `names` selects measurements, and
     `workers` is the number of processes.
     """
-    goals = [goal for goal in goals_at(case.nodes) if not names or goal.measure in names]
-    done: set[tuple[str, Case]] = set()
-    for goal in goals:
-        same = [
-            other for other in goals if (other.measure, other.case(case)) == (goal.measure, goal.case(case))
-        ]
-        if (goal.measure, goal.case(case)) in done:
-            continue
-        done.add((goal.measure, goal.case(case)))
-        count = seeds_of(goal, case, seeds)
+    runs: dict[tuple[str, Case], list[Goal]] = {}
+    for goal in goals_at(case.nodes):
+        if not names or goal.measure in names:
+            runs.setdefault((goal.measure, goal.case(case)), []).append(goal)
+    for (measure, first), same in runs.items():
+        count = seeds_of(same[0], case, seeds)
         outcomes = []
-        cases = [with_seed(goal.case(case), case.seed + at) for at in range(count)]
-        for outcome in measured(goal.measure, cases, workers=workers):
+        cases = [replace(first, seed=case.seed + at) for at in range(count)]
+        for outcome in measured(measure, cases, workers=workers):
             outcomes.append(outcome)
-            yield goal.measure, outcome
+            yield measure, outcome
         for other in same:
             yield _result(other, case.nodes, outcomes)
 

@@ -7,7 +7,8 @@ measures the time and traffic that follow.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+from functools import partial
 
 from starling.cluster.core.core import Settings
 from starling.cluster.core.effects import Send
@@ -144,20 +145,9 @@ def idle_outcome(case: Case, cluster: BusSimulation, duration_ms: int) -> Outcom
     return outcome_of(case, cluster, figures)
 
 
-def rumor(case: Case) -> Outcome:
-    """Measures the time and the number of messages needed to spread one node's update to all others."""
-    return _rumor(case, dead=0)
-
-
-def rumor_with_dead(case: Case) -> Outcome:
-    """Measures how fast one node's update spreads when 10% of the nodes have just crashed, undetected
-    so far.
-    """
-    return _rumor(case, dead=int(case.nodes * DEAD_SHARE))
-
-
-def _rumor(case: Case, dead: int) -> Outcome:
-    cluster, origin, others = case.cluster_with_dead_nodes(dead)
+def rumor(case: Case, dead_share: float = 0) -> Outcome:
+    """Measures the time and the number of messages needed to spread one node's update to all live ones."""
+    cluster, origin, others = case.cluster_with_dead_nodes(dead := int(case.nodes * dead_share))
     subject, before = origin.core.me.node_id, origin.core.me.incarnation
     arrivals = Arrivals(cluster, others, lambda node: node.core.peers[subject].incarnation > before)
     sent = 0
@@ -341,14 +331,10 @@ def outcome_of(
 MEASURES: dict[str, Callable[[Case], Outcome]] = {
     "idle": idle,
     "rumor": rumor,
-    "rumor-with-dead": rumor_with_dead,
+    "rumor-with-dead": partial(rumor, dead_share=DEAD_SHARE),
     "crash": crash,
     "failover": failover,
     "heal": heal,
     "shards": shards,
     "pauses": pauses,
 }
-
-
-def with_seed(case: Case, seed: int) -> Case:
-    return replace(case, seed=seed)

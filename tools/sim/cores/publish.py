@@ -5,34 +5,21 @@ from __future__ import annotations
 from starling.cluster.core.admin_commands import Publish
 from starling.cluster.core.effects import Deliver
 from starling.tools.sim.cores.cluster import SimNode
-from starling.tools.sim.cores.measure import DEAD_SHARE, Case, Outcome, outcome_of
+from starling.tools.sim.cores.measure import Case, Outcome, outcome_of
 
 MESSAGES = 50
 EVERY_MS = 10
 _END_MS = 5000
 
 
-def publish(case: Case) -> Outcome:
-    """Measures the latency and bus traffic of Pub/Sub messages that one node publishes to the whole
-    cluster.
-    """
-    return _publish(case, dead=0)
-
-
-def publish_with_dead(case: Case) -> Outcome:
-    """Measures cluster-wide Pub/Sub delivery when 10% of the nodes have just crashed, undetected so far."""
-    return _publish(case, dead=int(case.nodes * DEAD_SHARE))
-
-
-def _publish(case: Case, dead: int) -> Outcome:
-    """Publishes a series of messages from one node after `dead` nodes have crashed, and measures their
-    delivery.
+def publish(case: Case, dead_share: float = 0) -> Outcome:
+    """Measures the latency and bus traffic of Pub/Sub messages that one node publishes to all live ones.
 
     In the result, `slowest_ms` and `median_ms` are latencies over all deliveries to live nodes.
     `frames_per_node` and `receipts_per_node` count the bus messages and acks per delivery. `missing` and
     `doubled` count lost and repeated deliveries, and `disordered` the nodes that got messages out of order.
     """
-    cluster, origin, others = case.cluster_with_dead_nodes(dead)
+    cluster, origin, others = case.cluster_with_dead_nodes(int(case.nodes * dead_share))
     begun_ms = cluster.now_ms
     received: dict[str, list[int]] = {node.name: [] for node in others}
     took_ms: list[float] = []

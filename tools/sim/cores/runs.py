@@ -5,11 +5,12 @@ from __future__ import annotations
 import gc
 import math
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHARDS_MIN
 from starling.tools.sim.cores import managed, publish, redis_model
+from starling.tools.sim.cores.measure import DEAD_SHARE, Case, Outcome
 from starling.tools.sim.cores.measure import MEASURES as GOSSIP_MEASURES
-from starling.tools.sim.cores.measure import Case, Outcome
 from starling.tools.sim.parallel import run_jobs
 
 _SEQUENTIAL_NODES_MIN = 3000
@@ -20,7 +21,7 @@ MEASURES: dict[str, Callable[[Case], Outcome]] = {
     **GOSSIP_MEASURES,
     "autopilot": managed.autopilot,
     "publish": publish.publish,
-    "publish-with-dead": publish.publish_with_dead,
+    "publish-with-dead": partial(publish.publish, dead_share=DEAD_SHARE),
     "redis-idle": redis_model.idle,
     "redis-crash": redis_model.crash,
 }

@@ -45,13 +45,7 @@ class BusSimulation:
         self._push(when_ms * 1000, action, arguments)
 
     def run(self, duration_ms: int) -> None:
-        end_us = self.now_us + duration_ms * 1000
-        heap, pop = self._heap, heapq.heappop
-        while heap and heap[0][0] <= end_us:
-            self.now_us, _, action, arguments = pop(heap)
-            self.events += 1
-            action(*arguments)
-        self.now_us = end_us
+        self.run_until(lambda: False, duration_ms)
 
     def run_until(self, condition: Callable[[], bool], limit_ms: int) -> int | None:
         """Runs until the condition holds. Returns the elapsed milliseconds, or None after `limit_ms`."""

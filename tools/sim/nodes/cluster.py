@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import closing
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.server import ServerNode
@@ -13,7 +14,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply, Reply
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.nodes.network import Network
+from starling.tools.sim.nodes.network import Network, SimEndpoint
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 
 PORT = 7000
@@ -75,6 +76,10 @@ class SimHost:
     def port(self) -> int:
         return int(self.settings.get("port", PORT))
 
+    @property
+    def address(self) -> tuple[str, int]:
+        return self.host, self.port
+
     def copy_directory(self) -> dict[str, bytes]:
         """Returns all files as of this instant, without extended attributes. The node may be running."""
         return dict(self.disk.contents)
@@ -90,22 +95,21 @@ class SimHost:
 
     def call(self, *args: str | bytes) -> Reply:
         """Sends one command on a new connection and returns the reply."""
-        client = self._cluster.client(self.host, self.port)
-        try:
+        with closing(self._cluster.client(*self.address)) as client:
             return client.call(*args)
-        finally:
-            client.close()
+
+    def call_ok(self, *args: str) -> None:
+        if (reply := self.call(*args)) != b"OK":
+            raise NoReplyError(f"{' '.join(args)}: {reply!r}")
 
 
-class SimClient:
+class SimClient(SimEndpoint):
     """A client connection to a simulated node."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
         self._reader = ReplyReader()
         self._replies: deque[Reply] = deque()
-        self._link: Link | None = None
-        self._ended = False
 
     def call(self, *args: str | bytes) -> Reply:
         """Sends a command and runs the simulation until the reply arrives.
@@ -135,38 +139,23 @@ class SimClient:
             raise NoReplyError("no reply")
         return self._replies.popleft()
 
-    def close(self) -> None:
-        if self._link is not None:
-            self._link.close()
-
-    def connected(self, link: Link) -> None:
-        self._link = link
-
     def received(self, data: bytes) -> None:
         self._reader.feed(data)
         self._replies.extend(self._reader.replies())
 
-    def closed(self, _reason: str) -> None:
-        self._ended = True
 
-
-class _Sender:
+class _Sender(SimEndpoint):
     """A fire-and-forget client: sends one command once connected, and disconnects when the reply arrives."""
 
     def __init__(self, args: list[bytes]) -> None:
         self._args = args
-        self._link: Link | None = None
 
     def connected(self, link: Link) -> None:
-        self._link = link
+        super().connected(link)
         link.write(encode_command(self._args))
 
     def received(self, _data: bytes) -> None:
-        if self._link is not None:
-            self._link.close()
-
-    def closed(self, _reason: str) -> None:
-        """Does nothing when the connection closes, because no caller waits for the command's result."""
+        self.close()
 
 
 class SimCluster:
@@ -184,8 +173,7 @@ class SimCluster:
 
     def add_host(self) -> SimHost:
         """Starts another node, which has not joined the cluster yet."""
-        self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
-        return self.hosts[-1]
+        return self.start_copy({})
 
     def start_copy(self, files: Mapping[str, bytes], host: str = "", **settings: str) -> SimHost:
         """Starts a node on the result of copy_directory(), by default at a new IP address.
@@ -244,15 +232,15 @@ class SimCluster:
         """
         first = self.hosts[0]
         for other in self.hosts[1:]:
-            self._expect_ok(first.call("CLUSTER", "MEET", other.host, str(PORT)))
+            first.call_ok("CLUSTER", "MEET", other.host, str(PORT))
         node_count = len(self.hosts)
         self.until(lambda: all(self._knows(host, node_count) for host in self.hosts), 60_000)
         share = 16384 // primaries
         for index, host in enumerate(self.hosts[:primaries]):
             last = 16383 if index == primaries - 1 else (index + 1) * share - 1
-            self._expect_ok(host.call("CLUSTER", "ADDSLOTSRANGE", str(index * share), str(last)))
+            host.call_ok("CLUSTER", "ADDSLOTSRANGE", str(index * share), str(last))
         for index, host in enumerate(self.hosts[primaries:]):
-            self._expect_ok(host.call("CLUSTER", "REPLICATE", self.hosts[index % primaries].node_id))
+            host.call_ok("CLUSTER", "REPLICATE", self.hosts[index % primaries].node_id)
         self.until(lambda: all(self.is_ok(host) for host in self.hosts) and self.agree(), 60_000)
 
     def agree(self) -> bool:
@@ -262,15 +250,24 @@ class SimCluster:
 
     def set(self, key: str, value: str) -> None:
         """Runs SET, following MOVED redirects. Raises NoReplyError on any other error."""
-        self._redirected("SET", key, value)
+        self.ask("SET", key, value)
 
     def get(self, key: str) -> Reply:
         """Runs GET, following MOVED redirects."""
-        return self._redirected("GET", key)
+        return self.ask("GET", key)
 
     def ask(self, *args: str) -> Reply:
         """Runs a command, following MOVED redirects. Raises NoReplyError on any other error."""
-        return self._redirected(*args)
+        host = self.alive()[0]
+        for _ in range(8):
+            reply = host.call(*args)
+            if not isinstance(reply, ErrorReply):
+                return reply
+            if not reply.startswith(b"MOVED"):
+                break
+            target = reply.split()[2].decode()
+            host = next(it for it in (*self.alive(), *self.hosts) if f"{it.host}:{it.port}" == target)
+        raise NoReplyError(repr(reply))
 
     def alive(self) -> list[SimHost]:
         """Returns the simulated machines whose node process is alive."""
@@ -285,20 +282,3 @@ class SimCluster:
     def _knows(host: SimHost, count: int) -> bool:
         core = host.node.core
         return core is not None and sum(not peer.handshake for peer in core.peers.values()) == count
-
-    @staticmethod
-    def _expect_ok(reply: Reply) -> None:
-        if reply != b"OK":
-            raise NoReplyError(repr(reply))
-
-    def _redirected(self, *args: str) -> Reply:
-        host = self.alive()[0]
-        for _ in range(8):
-            reply = host.call(*args)
-            if not isinstance(reply, ErrorReply):
-                return reply
-            if not reply.startswith(b"MOVED"):
-                break
-            target = reply.split()[2].decode()
-            host = next(it for it in (*self.alive(), *self.hosts) if f"{it.host}:{it.port}" == target)
-        raise NoReplyError(repr(reply))

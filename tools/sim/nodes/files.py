@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
 
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.files import OsFiles
@@ -14,16 +14,33 @@ if TYPE_CHECKING:
     from starling.tools.sim.nodes.world import SimWorld
 
 
+def _fallible(method: Callable[..., object], name: str = "") -> Any:
+    """Wraps a method so that it first raises any error that is injected into the call of that name."""
+
+    def checked(files: SimFiles, *args: object, **options: object) -> object:
+        files._check(f"files.{name or method.__name__}")
+        return method(files, *args, **options)
+
+    return checked
+
+
 class SimFiles(OsFiles):
     calls: SimFileCalls
+    read_range = _fallible(OsFiles.read_range, "read_parts")
+    read = _fallible(OsFiles.read)
+    size_bytes = _fallible(OsFiles.size_bytes)
+    write_atomically = _fallible(OsFiles.write_atomically)
+    sync_folder = _fallible(OsFiles.sync_folder)
+    truncate = _fallible(OsFiles.truncate)
+    rename = _fallible(OsFiles.rename)
+    make_folder = _fallible(OsFiles.make_folder)
+    remove = _fallible(OsFiles.remove)
+    enter = _fallible(OsFiles.enter)
+    lock = _fallible(OsFiles.lock)
 
     def __init__(self, world: SimWorld) -> None:
         super().__init__(SimFileCalls(world, world.disk))
         self._check = world.errors.check
-
-    def read(self, name: str) -> bytes | None:
-        self._check("files.read")
-        return super().read(name)
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         self._check("files.read_parts")
@@ -31,49 +48,9 @@ class SimFiles(OsFiles):
             yield part
             self._check("files.read_parts")
 
-    def read_range(self, name: str, start: int, end: int) -> bytes:
-        self._check("files.read_parts")
-        return super().read_range(name, start, end)
-
-    def size_bytes(self, name: str) -> int | None:
-        self._check("files.size_bytes")
-        return super().size_bytes(name)
-
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
-        self._check("files.write_atomically")
-        super().write_atomically(name, chunks, private=private)
-
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
         self._check("files.write_atomically" if durable else "files.replace")
         super().replace(name, data, durable=durable)
-
-    def sync_folder(self, name: str) -> None:
-        self._check("files.sync_folder")
-        super().sync_folder(name)
-
-    def truncate(self, name: str, size_bytes: int) -> None:
-        self._check("files.truncate")
-        super().truncate(name, size_bytes)
-
-    def rename(self, old: str, new: str, *, durable: bool = True) -> None:
-        self._check("files.rename")
-        super().rename(old, new, durable=durable)
-
-    def make_folder(self, name: str, *, durable: bool = True) -> None:
-        self._check("files.make_folder")
-        super().make_folder(name, durable=durable)
-
-    def remove(self, name: str, *, frees_now: bool = False) -> None:
-        self._check("files.remove")
-        super().remove(name, frees_now=frees_now)
-
-    def enter(self, folder: str) -> str:
-        self._check("files.enter")
-        return super().enter(folder)
-
-    def lock(self, name: str) -> bool:
-        self._check("files.lock")
-        return super().lock(name)
 
 
 class SimAppendFile(OsAppendFile):

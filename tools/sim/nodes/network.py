@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from starling.cluster.node.world import REFUSED, Endpoint, IdleTimes
+from starling.cluster.node.world import REFUSED, Endpoint, IdleTimes, Link
 from starling.cluster.server.host import SocketState
 from starling.tools.sim.clock import Simulation
 
@@ -48,6 +48,26 @@ class SocketOwner(Protocol):
     links: list[SimLink]
 
     def run(self, action: Callable[[], None]) -> None: ...
+
+
+class SimEndpoint:
+    """Keeps track of a connection, and discards its input."""
+
+    _link: Link | None = None
+    _ended = False
+
+    def connected(self, link: Link) -> None:
+        self._link = link
+
+    def received(self, data: bytes, /) -> None:
+        pass
+
+    def closed(self, _reason: str) -> None:
+        self._ended = True
+
+    def close(self) -> None:
+        if self._link is not None:
+            self._link.close()
 
 
 Accept = Callable[[], Endpoint]
@@ -184,10 +204,9 @@ class Network:
 
     def drop_process(self, owner: SocketOwner) -> None:
         """Releases the ports of a process that has exited."""
-        for key in [key for key, (bound, _) in self.streams.items() if bound is owner]:
-            del self.streams[key]
-        for key in [key for key, (bound, _) in self.datagrams.items() if bound is owner]:
-            del self.datagrams[key]
+        for table in (self.streams, self.datagrams):
+            for key in [key for key, (bound, _) in table.items() if bound is owner]:
+                del table[key]
 
 
 def _bind(table: dict[tuple[str, int], _T], key: tuple[str, int], entry: _T) -> Callable[[], None]:

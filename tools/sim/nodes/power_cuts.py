@@ -15,9 +15,9 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
-from starling.tools.sim.nodes.disk import SimDisk
-from starling.tools.sim.nodes.world import ProcessEnded, SimWorld
+from starling.tools.sim.nodes.cluster import SimCluster, SimHost
+from starling.tools.sim.nodes.network import SimEndpoint
+from starling.tools.sim.nodes.world import ProcessEnded
 
 POLICIES = ("always", "everysec")
 LOSS_MS_MAX = 2000
@@ -43,7 +43,7 @@ class Outcome:
     broken: str
 
 
-class Writer:
+class Writer(SimEndpoint):
     """A client that pushes 0, 1, 2, ... to its own Redis list, sometimes two numbers in one MULTI/EXEC."""
 
     def __init__(self, simulation: Simulation, rng: random.Random, key: str) -> None:
@@ -53,7 +53,6 @@ class Writer:
         self._simulation = simulation
         self._rng = rng
         self._reader = ReplyReader()
-        self._link: Link | None = None
         self._missing = 0
         self._numbers = 0
 
@@ -75,11 +74,8 @@ class Writer:
                 delay_us = self._rng.choice((0, 200, 5000, 300_000))
                 self._simulation.at(self._simulation.now_us + delay_us, "writer", "write", self._write)
 
-    def closed(self, _reason: str) -> None:
-        self._link = None
-
     def _write(self) -> None:
-        if self._link is None:
+        if self._link is None or self._ended:
             return
         number = len(self.acknowledged_ms)
         self._numbers = 1 if number % 5 else 2
@@ -110,9 +106,6 @@ class Trial:
             aof_use_rdb_preamble=rng.choice(("yes", "yes", "no")),
         )
         self._host = SimHost(self._cluster, "10.0.0.1")
-        self._client_world = SimWorld(
-            self._cluster.simulation, self._cluster.network, "10.8.8.8", SimDisk(), 0
-        )
         self._kept: dict[bytes, int] = {}
         self.acknowledged = 0
         self.lost = 0
@@ -135,7 +128,7 @@ class Trial:
         rng, simulation, disk = self._rng, self._cluster.simulation, self._host.disk
         writers = [Writer(simulation, rng, f"list:{round_number}:{number}") for number in range(_WRITERS)]
         for writer in writers:
-            self._client_world.connect(self._host.host, PORT, writer)
+            self._cluster.connect(self._host.host, writer)
         simulation.run_for(rng.randrange(50))
         disk.changes_left = rng.randrange(_CHANGES_MAX) if rng.random() < 0.5 else None
         end_ms = simulation.now_ms + rng.randrange(1, _ROUND_MS_MAX)

@@ -25,7 +25,7 @@ from starling.tools.sim.clock import ScheduledEvent, Simulation
 from starling.tools.sim.nodes.disk import DiskCall, SimDisk
 from starling.tools.sim.nodes.files import SimAppendFile, SimFiles
 from starling.tools.sim.nodes.injection import is_injected
-from starling.tools.sim.nodes.network import Network, SimLink
+from starling.tools.sim.nodes.network import Network, SimEndpoint, SimLink
 
 _WILDCARDS = ("*", "0.0.0.0")
 _CHUNK_BYTES = 1 << 16
@@ -85,32 +85,26 @@ class _GuardedEndpoint:
 
     def connected(self, link: Link) -> None:
         self._link = link
-        try:
-            self._endpoint.connected(link)
-        except Exception as error:
-            self._fail(error)
+        self._guard(self._endpoint.connected, link)
 
     def received(self, data: bytes) -> None:
         if self._has_failed or self._world.errors.reason("link.read"):
             self._abort()
-            return
-        try:
-            self._endpoint.received(data)
-        except Exception as error:
-            self._fail(error)
+        else:
+            self._guard(self._endpoint.received, data)
 
     def peer_closed(self) -> None:
-        try:
-            getattr(self._endpoint, "peer_closed", self._link.close)()
-        except Exception as error:
-            self._fail(error)
+        self._guard(getattr(self._endpoint, "peer_closed", self._link.close))
 
     def closed(self, reason: str) -> None:
         self._endpoint.closed(reason)
 
-    def _fail(self, error: Exception) -> None:
-        self._world.report_error("a connection", error)
-        self._abort()
+    def _guard(self, handler: Callable[..., None], *args: object) -> None:
+        try:
+            handler(*args)
+        except Exception as error:
+            self._world.report_error("a connection", error)
+            self._abort()
 
     def _abort(self) -> None:
         if not self._has_failed:
@@ -118,17 +112,11 @@ class _GuardedEndpoint:
             self._link.abort()
 
 
-class _Unaccepted:
+class _Unaccepted(SimEndpoint):
     """A connection for which accept() failed: it is closed, and the node never sees it."""
 
     def connected(self, link: Link) -> None:
         link.abort()
-
-    def received(self, _data: bytes) -> None:
-        """Discards the data, because accept() failed and the node never got this connection."""
-
-    def closed(self, _reason: str) -> None:
-        """Does nothing, because accept() failed and the node never got this connection."""
 
 
 class SimChild:
@@ -241,7 +229,7 @@ class SimWorld:
         self.exit_code: int | None = None
         self.lines: list[str] = []
         self.disk = disk
-        disk.power_fails = self._lose_power
+        disk.power_fails = partial(self.abort, 137)
         self.files = SimFiles(self)
         self._blockable: greenlet | None = None
         """The callback in progress, if it began while the disk had a fault."""
@@ -260,10 +248,6 @@ class SimWorld:
     def kill(self) -> None:
         """Kills the process like kill -9: no more callbacks run, and its ports and streams are closed."""
         self._end(137)
-
-    def _lose_power(self) -> None:
-        self._end(137)
-        raise ProcessEnded
 
     def pause(self) -> None:
         """Pauses the simulated process like SIGSTOP. Its timer and socket callbacks are queued until

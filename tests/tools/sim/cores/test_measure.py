@@ -1,9 +1,11 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from starling.tools.sim.cores.cluster import CoreCluster
-from starling.tools.sim.cores.measure import MEASURES, Arrivals, Case, with_seed
+from starling.tools.sim.cores.measure import MEASURES, Arrivals, Case
 
 CASE = Case(nodes=12, loss=0.02)
 
@@ -72,6 +74,6 @@ def test_condition_that_never_holds_gives_no_time() -> None:
 
 
 def test_seeds_give_different_clusters() -> None:
-    one, other = (MEASURES["rumor"](with_seed(CASE, seed)) for seed in (1, 2))
+    one, other = (MEASURES["rumor"](replace(CASE, seed=seed)) for seed in (1, 2))
     assert one.case.seed != other.case.seed
     assert one.figures["events"] != other.figures["events"]

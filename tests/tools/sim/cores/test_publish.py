@@ -3,7 +3,8 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.sim.cores.measure import Case
-from starling.tools.sim.cores.publish import MESSAGES, publish, publish_with_dead
+from starling.tools.sim.cores.publish import MESSAGES, publish
+from starling.tools.sim.cores.runs import MEASURES
 
 
 def test_messages_arrive_once_and_in_order_with_one_frame_per_node() -> None:
@@ -24,5 +25,5 @@ def test_packet_loss_loses_no_message() -> None:
 
 
 def test_dead_relays_lose_no_message() -> None:
-    figures = publish_with_dead(Case(nodes=20)).figures
+    figures = MEASURES["publish-with-dead"](Case(nodes=20)).figures
     assert (figures["missing"], figures["doubled"], figures["disordered"]) == (0, 0, 0)

@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from starling.tools.sim.cores.measure import Case, Outcome, with_seed
+from starling.tools.sim.cores.measure import Case, Outcome
 from starling.tools.sim.cores.runs import invalid_reason, measured, percentile, percentiles
 from starling.tools.sim.parallel import run_jobs
 
@@ -13,7 +15,7 @@ def test_jobs_give_the_same_results_in_process_and_in_workers() -> None:
 
 
 def test_measured_returns_an_outcome_per_case() -> None:
-    cases = [with_seed(Case(nodes=4), seed) for seed in (1,)]
+    cases = [replace(Case(nodes=4), seed=seed) for seed in (1,)]
     (outcome,) = measured("idle", cases, workers=1)
     assert outcome.case == cases[0]
     assert outcome.figures["bytes_per_node_s"]
