@@ -13,6 +13,7 @@ from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.redundancy import is_in_sync
+from starling.tools.sim.history.runner import unsettled
 from starling.tools.sim.history.sickness import unwell
 from starling.tools.sim.history.state import POLL_MS, NotRecovered
 
@@ -49,7 +50,7 @@ class Convergence:
             self._add_missing_machines()
             if state.config().is_paused:
                 state.resume_autopilot()
-            state.cluster.simulation.run_for(POLL_MS)
+            state.run_for(POLL_MS)
 
     def _has_probation(self) -> bool:
         return any(each.core.me.health is NodeHealth.RECOVERING for each in self._state.running())
@@ -92,8 +93,8 @@ class Convergence:
         for machine in state.machines():
             if not (machine.is_up and machine.is_member and machine.node_id in core.members.ids):
                 return f"{machine.name} is not a member"
-            if machine.core.members.view_hash != core.members.view_hash or not machine.core.is_ok:
-                return f"{machine.name} has another view than the coordinator, or cluster_state:fail"
+            if machine.core.members.view_hash != core.members.view_hash:
+                return f"{machine.name} has another view than the coordinator"
             if (
                 machine.core.autopilot.state != core.autopilot.state
                 or machine.core.management.config != core.management.config
@@ -101,8 +102,8 @@ class Convergence:
                 return f"{machine.name} has another status than the coordinator"
             if machine.core.autopilot.is_forwarding_change:
                 return f"{machine.name} still forwards a change to the coordinator"
-        if core.autopilot.record.step is not None:
-            return "a step is open"
+        if problem := unsettled(state) or "a step is open" * (core.autopilot.record.step is not None):
+            return problem
         if (
             core.autopilot.state == "waiting"
             and state.setup.maxmemory
@@ -169,7 +170,7 @@ class Convergence:
         state, steps = self._state, self._invariants.steps
         count = len(steps)
         before = {each: Counter(each.core.outbox.messages_sent) for each in state.running()}
-        state.cluster.simulation.run_for(_QUIET_MS)
+        state.run_for(_QUIET_MS)
         if len(steps) > count:
             state.violated("convergence", f"the settled cluster takes another step: {steps[count].reason}")
             return ""

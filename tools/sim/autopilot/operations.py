@@ -15,7 +15,6 @@ from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import ADMIN_HOST
 from starling.tools.sim.history.settings import config_set
-from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
 _TIMEOUT_S = 30
@@ -57,7 +56,7 @@ class Administrator:
 
     def start(self) -> None:
         if self._state.kinds & self._operations.keys():
-            self._process = SimProcess(self._state.cluster, ADMIN_HOST, self._work)
+            self._process = self._state.spawn(self._work, host=ADMIN_HOST)
 
     def _work(self, process: SimProcess) -> None:
         state, rng = self._state, self._random
@@ -68,7 +67,7 @@ class Administrator:
             if kind in _TOOLS and "kill-tool" in state.kinds and rng.random() < 0.1:
                 state.later(rng.uniform(0, 9), partial(self._kill, process))
             # The tool knows no other address until the first reply, and this one may be given up for good.
-            with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S, expects_node=True)) as control:
+            with closing(Control(entry.address, timeout_s=_TIMEOUT_S, expects_node=True)) as control:
                 try:
                     self._operations[kind][1](process, control)
                 except WaitTimeoutError as error:

@@ -22,9 +22,9 @@ from starling.tools.sim.autopilot.shared_checks import SharedChecks
 from starling.tools.sim.autopilot.state import ManagedState, label
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import DEFAULT, draw_outage
-from starling.tools.sim.history.machines import CLIENT_HOST
-from starling.tools.sim.history.outcome import Outcome
-from starling.tools.sim.history.phases import Run, new_state, without_gc
+from starling.tools.sim.history.outcome import Outcome, evaluate
+from starling.tools.sim.history.phases import Run, new_state
+from starling.tools.sim.history.runner import simulate
 from starling.tools.sim.history.state import REPLACE_AFTER_MS, Setup
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -60,9 +60,7 @@ def try_autopilot(
     `kinds` names the enabled operations and faults (see kinds.py), which go on for `duration_ms` after the
     founding. `one_address` adds plain clients, and always uses write acks.
     """
-    with without_gc():
-        # No variable may refer to the run, or the collection at the end of this block could not free it.
-        return _Run(_new_state(seed, kinds, unsharded, one_address), duration_ms).run(with_timeline)
+    return simulate(lambda: _Run(_new_state(seed, kinds, unsharded, one_address), duration_ms), with_timeline)
 
 
 def _new_state(seed: int, kinds: frozenset[str], unsharded: bool, one_address: bool = False) -> ManagedState:
@@ -91,7 +89,7 @@ def _new_state(seed: int, kinds: frozenset[str], unsharded: bool, one_address: b
     return new_state(ManagedState, seed, kinds, acks, _SLOTS, setup)
 
 
-class _Run(Run[ManagedState]):
+class _Run(Run[ManagedState, ManagedOutcome]):
     def __init__(self, state: ManagedState, duration_ms: int) -> None:
         super().__init__(state, duration_ms)
         state.cluster.data_slots.update(state.slots)
@@ -104,23 +102,23 @@ class _Run(Run[ManagedState]):
         self._shared_checks = SharedChecks(state, self._faults, self._shared)
         self._plain_clients: list[SimProcess] = []
 
-    def run(self, with_timeline: bool) -> ManagedOutcome:
-        history, simulated_ms = super().run(with_timeline), self._state.now_ms - START_US // 1000
+    def _evaluate(self) -> ManagedOutcome:
+        if not self._state.cluster.write_acks:
+            self._state.operations.clear()  # Asynchronous replication may lose writes.
+        history, simulated_ms = (
+            evaluate(self._state, self._unreachable),
+            self._state.now_ms - START_US // 1000,
+        )
         if history.wrong or history.appends.lost:
             history.stuck = "; ".join(filter(None, (label("linearizability"), history.stuck)))
         steps = Counter(each.kind.name for each in self._invariants.steps)
         return ManagedOutcome(**vars(history), steps=dict(steps), simulated_ms=simulated_ms)
 
-    def _evaluate(self) -> Outcome:
-        if not self._state.cluster.write_acks:
-            self._state.operations.clear()  # Asynchronous replication may lose writes.
-        return super()._evaluate()
-
-    def _form(self) -> None:
+    def _found(self) -> None:
         state = self._state
         for ordinal in range(state.setup.shape.size + state.setup.spares):
             state.later(self._random.uniform(0, 200), partial(state.add_machine, ordinal))
-        state.cluster.simulation.run_for(200)
+        state.run_for(200)
         self._start_clients(2, pause_s_max=0.2)
         self._disturb_founding()
         self._convergence.wait(self._convergence.not_founded)
@@ -135,8 +133,7 @@ class _Run(Run[ManagedState]):
     def _disturb(self) -> None:
         state = self._state
         for work in _PLAIN_CLIENTS * state.setup.one_address:
-            client = PlainClient(next(state.client_numbers), state)
-            self._plain_clients.append(SimProcess(state.cluster, CLIENT_HOST, partial(work, client)))
+            self._plain_clients.append(state.spawn(work, PlainClient(state)))
         may_restart = "rolling-restart" in state.kinds and not state.setup.maxmemory
         if may_restart and (self._random.random() < 0.09 or len(state.kinds) == 1):
             with self._without_faults():

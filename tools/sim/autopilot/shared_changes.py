@@ -12,7 +12,6 @@ from typing import Any
 from starling.tools.admin.client import AdminError, Client, ServerError
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import ADMIN_HOST
-from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
 PASSWORD = "pw"
@@ -64,7 +63,7 @@ class SharedChanges:
         if not state.is_over:
             changes = self._add_user, self._delete_user, self._add_pattern, self._configure, self._load
             for change in rng.choices(changes, (1, 4, 4, 1, 1), k=2):
-                self._processes.append(SimProcess(state.cluster, ADMIN_HOST, change))
+                self._processes.append(state.spawn(change, host=ADMIN_HOST))
             state.later(rng.uniform(0, _PAUSE_MS_MAX), self._next_round)
 
     def _add_user(self, _: SimProcess) -> None:
@@ -103,7 +102,7 @@ class SharedChanges:
         state, expected = self._state, self._expected[name]
         machine = self._random.choice(state.running() or state.machines())
         code = outcome = "OK"
-        with closing(Client((machine.host, PORT), timeout_s=_TIMEOUT_S)) as client:
+        with closing(Client(machine.address, timeout_s=_TIMEOUT_S)) as client:
             try:
                 client.call("CLUSTER", "SHARED", *command)
             except AdminError as error:
@@ -121,13 +120,13 @@ class SharedChanges:
 
     def start_check(self) -> None:
         """Reads every change back from every node, as a client."""
-        self._processes = [SimProcess(self._state.cluster, ADMIN_HOST, self._check)]
+        self._processes = [self._state.spawn(self._check, host=ADMIN_HOST)]
 
     def _check(self, _: SimProcess) -> None:
         state = self._state
         first: dict[str, object] = {}
         for machine in state.running():
-            with closing(Client((machine.host, PORT))) as client:
+            with closing(Client(machine.address)) as client:
                 call = cache(client.call)
                 for name, expected in self._expected.items():
                     found = expected.read(call)

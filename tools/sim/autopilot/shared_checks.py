@@ -13,8 +13,7 @@ from starling.tools.admin.client import AdminError, Client
 from starling.tools.sim.autopilot.shared_changes import PASSWORD, SharedChanges
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.machines import CLIENT_HOST, MAIN, Machine
-from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.history.machines import MAIN, Machine
 from starling.tools.sim.nodes.process import SimProcess
 
 _STRIKE_CHANCE = 0.06
@@ -74,7 +73,7 @@ class SharedChecks:
         if before is None or before[:2] != now[:2] or (before.is_replica and core.me.owned):
             self._deleted[machine] = list(self._changes.deleted)
             for user in self._still_known(machine)[:1] or self._changes.deleted[-1:]:
-                SimProcess(self._state.cluster, CLIENT_HOST, partial(self._log_in, machine, user))
+                self._state.spawn(self._log_in, machine, user)
         if now.is_current and machine.is_member and (users := self._still_known(machine)):
             self._state.violated(
                 "deleted-users", f"{machine.name} is ready for clients with the deleted user {users[0]}"
@@ -89,7 +88,7 @@ class SharedChecks:
 
     def _log_in(self, machine: Machine, user: str, _: SimProcess) -> None:
         self._state.hits["login of a deleted user"] += 1
-        with suppress(AdminError), closing(Client((machine.host, PORT))) as client:
+        with suppress(AdminError), closing(Client(machine.address)) as client:
             client.call_all([("AUTH", user, PASSWORD), ("DBSIZE",)])
             self._state.violated("deleted-users", f"{machine.name} has served the deleted user {user}")
 

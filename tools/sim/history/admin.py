@@ -93,7 +93,7 @@ class Admin:
                 except AdminError as error:
                     self._state.note("ADMIN", f"{name} failed: {error}")
 
-        self._processes.append(SimProcess(self._state.cluster, ADMIN_HOST, body))
+        self._processes.append(self._state.spawn(body, host=ADMIN_HOST))
         return self._processes[-1]
 
     def _draw(self, *kinds: str) -> str:

@@ -25,7 +25,6 @@ from starling.tools.sim.history.regrouping import Regrouping
 from starling.tools.sim.history.settings import MixedSettings
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
 from starling.tools.sim.history.survival import may_disturb
-from starling.tools.sim.nodes.cluster import PORT
 
 _STRIKES_MAX = 4
 _CHANCES = {VOTERS: 0.05, VOTE: 0.1, WON: 0.2, EPOCH: 0.5, SYNCED: 0.6, AGREED: 0.8}
@@ -173,7 +172,7 @@ class Aiming:
         replicas = rng.choice((replicas, replicas, [rng.choice(replicas)]))
         duration_ms = rng.choice((300, 1500, 4000, 4000))
         state.note("FAULT", f"replication from {primary.host} to {replicas} is blocked for {duration_ms} ms")
-        links = {(replica, (primary.host, PORT)) for replica in replicas}
+        links = {(replica, primary.address) for replica in replicas}
         self._network.blocked |= links
         state.later(duration_ms, partial(self._network.blocked.difference_update, links))
         start_burst(state, primary)

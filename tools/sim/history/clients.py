@@ -83,10 +83,11 @@ class HistoryClient(RecordingClient):
     `error` is the message of its last failed command.
     """
 
-    def __init__(self, number: int, state: RunState) -> None:
+    def __init__(self, state: RunState, number: int | None = None) -> None:
         super().__init__()
         self.error = ""
-        self._number = number
+        self.is_over = lambda: state.is_over
+        self._number = number = next(state.client_numbers) if number is None else number
         self._state = state
         self._operations = state.operations
         self._random: random.Random = state.random(f"client {number}")
@@ -99,23 +100,13 @@ class HistoryClient(RecordingClient):
         self._existing: set[str] = set()
         """The lists to which this client's last append succeeded."""
 
-    def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
-        """Sends random reads and writes to the test keys until the simulation stops injecting faults."""
-        self.work_until(lambda: self._state.is_over, process, pause_s_max)
-
-    def work_until(
-        self,
-        is_over: Callable[[], bool],
-        process: SimProcess,
-        pause_s_max: float,
-        host: SimHost | None = None,
-    ) -> None:
-        """With `host`, each command goes to that node first."""
+    def work(self, process: SimProcess, pause_s_max: float = 0.08, host: SimHost | None = None) -> None:
+        """Sends random reads and writes until `is_over()`. With `host`, each goes to that node first."""
         rng = self._random
-        while not is_over():
+        while not self.is_over():
             keys = keys_of(slot := rng.choice(self._state.slots))
             if host is not None:
-                self._owners[slot] = host.host, PORT
+                self._owners[slot] = host.address
             if rng.random() < 0.08:
                 # Only multi-key commands can get TRYAGAIN, so send some.
                 self._run(process, rng.choice((READ, WRITE)), keys[:2])
@@ -151,13 +142,13 @@ class HistoryClient(RecordingClient):
                 self._start_readers(host, key)
                 self.run_at(host, self.write, key, process)
 
-    def write_and_loop(self, host: SimHost, slot: int, duration_ms: int) -> None:
+    def write_and_loop(self, host: SimHost, slot: int, duration_ms: int, _: SimProcess) -> None:
         """Appends to a list in a script that then loops, and waits for its reply."""
         simulation, key, value = self._state.cluster.simulation, keys_of(slot)[2], next(self._values)
         operation = Operation(self._number, APPEND, key, value, simulation.now_us)
         operation.node = host.host
         self._operations.append(operation)
-        client = Client((host.host, PORT), timeout_s=duration_ms / 1000 + REPLY_S)
+        client = Client(host.address, timeout_s=duration_ms / 1000 + REPLY_S)
         commands = json.dumps([*self._before_append(key), self._command([operation])])
         with suppress(ServerError, UnreachableError):
             operation.result = client.call("EVAL", _LOOP, 1, key, commands, duration_ms)
@@ -184,14 +175,14 @@ class HistoryClient(RecordingClient):
         """Starts several clients that read a key, since a node may hold back only some forms of a read."""
         state = self._state
         for number in range(_READERS):
-            client = HistoryClient(next(state.client_numbers), state)
+            client = HistoryClient(state)
             read = partial(client.run_at, host, client.read, key)
             state.later(2 * number, partial(SimProcess, state.cluster, READER_HOST, read))
 
     def run_at(
         self, host: SimHost, run: Callable[[SimProcess, str], bool], key: str, process: SimProcess
     ) -> bool:
-        self._owners[key_slot(key.encode())] = host.host, PORT
+        self._owners[key_slot(key.encode())] = host.address
         return not self._state.is_over and run(process, key)
 
     def read(self, process: SimProcess, key: str) -> bool:
@@ -238,19 +229,22 @@ class HistoryClient(RecordingClient):
         """Avoids the victims of an outage, so that the time without service does not depend on luck."""
         hosts = self._state.cluster.hosts
         spared = [each for each in hosts if each not in self._state.victims]
-        return self._random.choice(spared or hosts).host, PORT
+        return self._random.choice(spared or hosts).address
 
     def _name_of(self, address: Address) -> str:
         return address[0]
 
 
+def retry(step: Callable[[SimProcess, str], bool], key: str, pause_ms: int, process: SimProcess) -> None:
+    while not step(process, key):
+        process.sleep(pause_ms / 1000)
+
+
 def watch_for_successor(state: RunState, primary: SimHost) -> None:
     """Starts a client that looks for stale reads on a primary that may be replaced."""
-    client = HistoryClient(next(state.client_numbers), state)
-    SimProcess(state.cluster, READER_HOST, partial(client.read_behind_successor, primary))
+    state.spawn(HistoryClient(state).read_behind_successor, primary, host=READER_HOST)
 
 
 def start_burst(state: RunState, primary: SimHost) -> None:
     """Starts a client that writes to a primary at once, so that the next fault has something to lose."""
-    client = HistoryClient(next(state.client_numbers), state)
-    SimProcess(state.cluster, READER_HOST, partial(client.write_and_read, primary))
+    state.spawn(HistoryClient(state).write_and_read, primary, host=READER_HOST)

@@ -16,13 +16,12 @@ from starling.protocol.keyslot import SLOTS
 from starling.tools.sim.history.clients import HistoryClient
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.kinds import DIRECTORIES
-from starling.tools.sim.history.machines import CLIENT_HOST, COPY, MAIN, Machine
+from starling.tools.sim.history.machines import COPY, MAIN, Machine
 from starling.tools.sim.history.redundancy import is_replaceable
 from starling.tools.sim.history.state import POLL_MS, NotRecovered, RunState
 from starling.tools.sim.history.survival import may_crash
 from starling.tools.sim.nodes.aof_damage import DAMAGES, damage_aof
 from starling.tools.sim.nodes.cluster import NoReplyError
-from starling.tools.sim.nodes.process import SimProcess
 from starling.tools.sim.recording import tag_of
 
 _ROUNDS = 2
@@ -96,9 +95,9 @@ class DirectoryFaults:
                     state.cluster.send(replica.host, "CLUSTER", "FAILOVER")
                 elif self._await_redundancy(machine):
                     self._supervisor.kill(machine, rng.choice((10, 100, 400)))
-                state.cluster.simulation.run_for(500)
+                state.run_for(500)
             self._settle()
-        state.cluster.simulation.run_for(rng.randint(200, 800))
+        state.run_for(rng.randint(200, 800))
 
     def _await_redundancy(self, machine: Machine) -> bool:
         """Returns whether another running node has all acknowledged writes, after waiting for that."""
@@ -110,9 +109,9 @@ class DirectoryFaults:
     @contextmanager
     def _client(self, host: Machine | None = None) -> Iterator[None]:
         state, is_over = self._state, False
-        client = HistoryClient(next(state.client_numbers), state)
-        work = partial(client.work_until, lambda: is_over, pause_s_max=0.15, host=host)
-        process = SimProcess(state.cluster, CLIENT_HOST, work)
+        client = HistoryClient(state)
+        client.is_over = lambda: is_over
+        process = state.spawn(partial(client.work, pause_s_max=0.15, host=host))
         try:
             yield
         finally:
@@ -128,7 +127,7 @@ class DirectoryFaults:
         self._state.is_protected = False
 
     def _delay(self) -> None:
-        self._state.cluster.simulation.run_for(self._random.choice(_DELAYS_MS))
+        self._state.run_for(self._random.choice(_DELAYS_MS))
 
     def _roll_back(self, machine: Machine) -> bool:
         files = self._draw_copy(machine, "replaces the directory of")

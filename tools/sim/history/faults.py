@@ -10,13 +10,12 @@ from functools import partial
 
 from starling.tools.sim.history import liveness, sickness
 from starling.tools.sim.history.clients import HistoryClient
-from starling.tools.sim.history.machines import CLIENT_HOST, OTHER, Machine
+from starling.tools.sim.history.machines import OTHER, Machine
 from starling.tools.sim.history.network_faults import NetworkFaults
 from starling.tools.sim.history.overlaps import Overlap
 from starling.tools.sim.history.state import POLL_MS, SETTLE_MS, RunState
 from starling.tools.sim.history.supervisor import Supervisor
 from starling.tools.sim.history.survival import may_crash, may_disturb, may_lose
-from starling.tools.sim.nodes.process import SimProcess
 
 _SHORT_MS, _LONG_MS = (10, 100, 200, 600), (1500, 2200, 3000, 4500)
 """How long a node stays away: unnoticed, or until its failover or even its removal."""
@@ -90,7 +89,7 @@ class Faults:
         """
         state, supervisor = self._state, self.supervisor
         supervisor.down = dict.fromkeys(supervisor.down, math.inf)
-        state.cluster.simulation.run_for(max(0, self._overlap.ends_ms - state.now_ms))
+        state.run_for(max(0, self._overlap.ends_ms - state.now_ms))
         self._return_borrowed()
         self.network.stop()
         for machine in state.machines():
@@ -142,8 +141,7 @@ class Faults:
         state, rng = self._state, self._random
         self.targets = source.host, target.host
         if slots:
-            client = HistoryClient(next(state.client_numbers), state)
-            SimProcess(state.cluster, CLIENT_HOST, partial(client.burst, rng.choice(slots)))
+            state.spawn(HistoryClient(state).burst, rng.choice(slots))
         if "stalled-move" in state.kinds and rng.random() < 0.15:
             state.later(rng.uniform(0, 10), partial(self._stall, source, target))
 

@@ -14,7 +14,6 @@ from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import RunState
-from starling.tools.sim.nodes.cluster import PORT
 
 CLAIMED = "claimed"
 STEPS = (
@@ -110,7 +109,7 @@ class Migrations:
 
     @staticmethod
     def _call(host: Machine, *args: Arg) -> None:
-        Client((host.host, PORT), timeout_s=_TIMEOUT_S).call(*args)
+        Client(host.address, timeout_s=_TIMEOUT_S).call(*args)
 
     def aim(self, source: Machine, target: Machine, slot: int) -> None:
         """Usually arranges for a fault, a failover or a cancellation at a random step of the migration of

@@ -23,7 +23,6 @@ from starling.tools.sim.history import redis_cli
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.redundancy import is_replaceable
 from starling.tools.sim.history.state import RunState
-from starling.tools.sim.nodes.cluster import PORT
 
 HOSTS_MAX = 11
 _TIMEOUT_S = 2.0
@@ -49,7 +48,7 @@ class Operator:
         members = self._state.members()
         if not members:
             raise AdminError("no node is running")
-        return Cluster((self._random.choice(members).host, PORT), timeout_s=_TIMEOUT_S)
+        return Cluster(self._random.choice(members).address, timeout_s=_TIMEOUT_S)
 
     def _connect_if_healthy(self) -> Cluster:
         """Returns the cluster topology, or raises AdminError if the checks of `starling check` fail.
@@ -137,7 +136,7 @@ class Operator:
         host = self._removed.pop() if self._removed else self._state.add_machine()
         self._state.leaving.discard(host)
         self._note(f"add-node {host.host} as {f'replica of {primary.address[0]}' if primary else 'primary'}")
-        return membership.add_node(cluster, (host.host, PORT), primary, lambda _: None)
+        return membership.add_node(cluster, host.address, primary, lambda _: None)
 
     def del_node(self) -> None:
         """Removes a node with `starling del-node`.
@@ -195,4 +194,4 @@ class Operator:
         ids = {host.node_id for host in members}
         for host in members:
             absent = [each for each, peer in host.core.peers.items() if each not in ids and not peer.owned]
-            Client((host.host, PORT)).pipeline([("CLUSTER", "FORGET", each) for each in sorted(absent)])
+            Client(host.address).pipeline([("CLUSTER", "FORGET", each) for each in sorted(absent)])

@@ -29,7 +29,6 @@ class Outage:
         self._state = state
         self._cluster = state.cluster
         self._random = state.random("outage")
-        self._run_for = state.cluster.simulation.run_for
         self._service = Service(state)
 
     def run(self) -> None:
@@ -46,7 +45,7 @@ class Outage:
         }
         if kind != "founder-loss":
             self._configure("cluster-node-timeout", NODE_TIMEOUT_MS)
-            self._run_for(_CALM_MS)
+            self._state.run_for(_CALM_MS)
         logged = len(state.log)
         if primaries := [
             host for host in state.primaries() if state.slots_of(host) and self._can_spare([host])
@@ -118,7 +117,7 @@ class Outage:
         for host in state.victims:
             sickness.break_disk(state, host, self._random)
         if may_fail_over:
-            self._run_for(self._random.randint(0, 2000))
+            self._state.run_for(self._random.randint(0, 2000))
             self._stop(primary)
 
     def _fail_all_snapshots(self, _: Machine) -> None:
@@ -128,7 +127,7 @@ class Outage:
         for host in hosts:
             sickness.fail_snapshots(state, host)
         for _poll in range(_WATCH_MS // POLL_MS):
-            self._run_for(POLL_MS)
+            self._state.run_for(POLL_MS)
             changes.update(host.core.me.owned for host in state.primaries() if host not in before)
             before = state.primaries()
         if (most := max(changes.values(), default=0)) > 1:
@@ -143,7 +142,7 @@ class Outage:
 
     def _hang_resolver(self, primary: Machine) -> None:
         sickness.hang_resolver(self._state)
-        self._run_for(self._random.randint(0, 1500))
+        self._state.run_for(self._random.randint(0, 1500))
         self._stop(primary)
 
     def _cut_power(self, primary: Machine) -> None:
@@ -157,12 +156,12 @@ class Outage:
             state.note("FAULT", f"power cut at {host.host}" + ", which stays down" * (host in absent))
             host.crash()
             host.disk.cut_power(rng)
-            self._run_for(rng.randint(0, spread_ms))
+            self._state.run_for(rng.randint(0, spread_ms))
         if "hanging-resolver" in state.kinds and rng.random() < 0.3:
             sickness.hang_resolver(state)
         for host in rng.sample(hosts, len(hosts)):
             if host not in absent:
-                self._run_for(rng.choice((1, 10, 100, 1500)))
+                self._state.run_for(rng.choice((1, 10, 100, 1500)))
                 state.note("FAULT", f"{host.host} starts")
                 state.victims.remove(host)
                 host.start()
@@ -174,7 +173,7 @@ class Outage:
             return
         self._configure("cluster-fast-failover", "yes")
         self._configure("cluster-node-timeout", _LONG_TIMEOUT_MS)
-        self._run_for(_CALM_MS)
+        self._state.run_for(_CALM_MS)
         candidates: list[Machine] = []
 
         def logged(voter: Machine, line: str) -> None:

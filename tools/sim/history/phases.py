@@ -1,53 +1,34 @@
-"""The phases that a history has in every kind of cluster: forming, faults, recovery and perhaps an outage."""
+"""The phases that `history` and `autopilot` share: forming, random faults, recovery and perhaps an outage."""
 
 from __future__ import annotations
 
-import gc
 import random
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Generic, TypeVar
 
 from starling.tools.sim.history.aiming import Aiming
-from starling.tools.sim.history.clients import HistoryClient, keys_of
+from starling.tools.sim.history.clients import HistoryClient, keys_of, retry
 from starling.tools.sim.history.directories import DirectoryFaults
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.kinds import draw_outage, is_drawn
-from starling.tools.sim.history.machines import CLIENT_HOST, Fleet
+from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
-from starling.tools.sim.history.outcome import Outcome, evaluate
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
 from starling.tools.sim.history.redundancy import differing_copy
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState, Setup
+from starling.tools.sim.history.runner import Preset, Result, State
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, Setup
 from starling.tools.sim.nodes.process import SimProcess
 
 RECOVERY_MS = 30_000
 _FAST_FAILOVER_SHARE = 0.75
 
-_State = TypeVar("_State", bound=RunState)
-
-
-@contextmanager
-def without_gc() -> Iterator[None]:
-    """Turns the garbage collector off. Each node has 16384 slot objects, and scanning them would take a
-    quarter of the run time.
-    """
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.collect(0)
-        if was_enabled:
-            gc.enable()
-
 
 def new_state(
-    state_type: type[_State], seed: int, kinds: frozenset[str], acks: int, slots: Sequence[int], setup: Setup
-) -> _State:
+    state_type: type[State], seed: int, kinds: frozenset[str], acks: int, slots: Sequence[int], setup: Setup
+) -> State:
     """Draws the directives that all nodes start with."""
     rng, outage = random.Random(f"directives {seed}"), draw_outage(seed, kinds)
     settings = {
@@ -74,45 +55,43 @@ def new_state(
     return state_type(Fleet(seed, **settings), kinds, list(slots), setup, any_crash, outage=outage, log=log)
 
 
-class Run(ABC, Generic[_State]):
-    """One history. A subclass forms its kind of cluster, operates it, and says when it has recovered."""
+class Run(Preset[State, Result]):
+    """A subclass forms its kind of cluster, operates it, and says when it has recovered."""
 
-    def __init__(self, state: _State, duration_ms: int) -> None:
+    _timeline_has_forming = True
+
+    def __init__(self, state: State, duration_ms: int) -> None:
         self._state = state
         self._duration_ms = duration_ms
         self._random = state.random("run")
         self._faults = Faults(state)
         self._aiming = Aiming(state, self._faults)
+        self._directories = DirectoryFaults(state, self._faults, self._settle)
         self._strikes_founding = state.has("founding", 0.35) and state.outage != "founder-loss"
         self._unreachable: list[str] = []
 
-    def run(self, with_timeline: bool) -> Outcome:
+    def _form(self) -> None:
+        if self._state.has("other-cluster", 0.1):
+            self._state.add_other_cluster(self._random.choice(("", "other")))
+        self._found()
+        self._directories.start()
+
+    def _check(self) -> None:
         state = self._state
-        if with_timeline:
-            state.timeline, state.cluster.simulation.trace = [], []
-        state.detail("SETUP", state.log[0])
-        with state.recording_failure():
-            if state.has("other-cluster", 0.1):
-                state.add_other_cluster(self._random.choice(("", "other")))
-            self._form()
-            directories = DirectoryFaults(state, self._faults, self._settle)
-            directories.start()
-            self._disturb()
-            state.is_over = True
-            state.note("CHECK", "faults end")
-            self._aiming.stop()
-            self._faults.stop(RECOVERY_MS)
-            self._recover()
-            self._check_data()
-            if state.outage not in ("", "founder-loss") and not state.failures:
-                self._settle()
-                Outage(state).run()
-                self._check_recovery()
-            directories.run(self._check_recovery)
-        return self._evaluate()
+        state.is_over = True
+        state.note("CHECK", "faults end")
+        self._aiming.stop()
+        self._faults.stop(RECOVERY_MS)
+        self._recover()
+        self._check_data()
+        if state.outage not in ("", "founder-loss") and not state.failures:
+            self._settle()
+            Outage(state).run()
+            self._check_recovery()
+        self._directories.run(self._check_recovery)
 
     @abstractmethod
-    def _form(self) -> None:
+    def _found(self) -> None:
         """Starts the machines and the clients, and returns when there is a cluster."""
 
     @abstractmethod
@@ -132,8 +111,7 @@ class Run(ABC, Generic[_State]):
 
     def _start_clients(self, count: int, pause_s_max: float) -> None:
         for number in range(count):
-            work = partial(HistoryClient(number, self._state).work, pause_s_max=pause_s_max)
-            SimProcess(self._state.cluster, CLIENT_HOST, work)
+            self._state.spawn(partial(HistoryClient(self._state, number).work, pause_s_max=pause_s_max))
 
     def _disturb_founding(self) -> None:
         state, rng = self._state, self._random
@@ -141,16 +119,11 @@ class Run(ABC, Generic[_State]):
             state.later(rng.uniform(0, 1200), self._faults.inject)
         if state.outage != "founder-loss":
             return
-        client = HistoryClient(next(state.client_numbers), state)
-
-        def write(process: SimProcess) -> None:
-            while not client.write(process, keys_of(state.slots[0])[2]):
-                process.sleep(0.005)
-
+        client = HistoryClient(state)
         with self._without_faults():
-            writer = SimProcess(state.cluster, CLIENT_HOST, write)
+            writer = state.spawn(retry, client.write, keys_of(state.slots[0])[2], 5)
             state.cluster.until(lambda: not writer.alive, RECOVERY_MS)
-            state.cluster.simulation.run_for(rng.randint(0, rng.choice((0, 0, 20, 1000))))
+            state.run_for(rng.randint(0, rng.choice((0, 0, 20, 1000))))
             Outage(state).run()
             self._settle()
 
@@ -164,7 +137,7 @@ class Run(ABC, Generic[_State]):
     def _disturb(self) -> None:
         self._faults.start(self._duration_ms)
         self._aiming.start()
-        self._state.cluster.simulation.run_for(self._duration_ms)
+        self._state.run_for(self._duration_ms)
 
     def _check_data(self) -> None:
         self._use_every_key("unreachable at the end")
@@ -173,22 +146,18 @@ class Run(ABC, Generic[_State]):
     def _use_every_key(self, failure: str, extra_ms: int = 0) -> None:
         """Reads each test key, so that a lost write shows, and writes it. Raises NotRecovered."""
         state = self._state
-        client = HistoryClient(next(state.client_numbers), state)
+        client = HistoryClient(state)
         state.detail("CHECK", "reading and writing every key")
 
         def body(process: SimProcess) -> None:
             for key in (key for slot in state.slots for key in keys_of(slot)):
                 self._unreachable = [key]
                 for step in (client.read, client.write):
-                    while not step(process, key):
-                        process.sleep(POLL_MS / 1000)
+                    retry(step, key, POLL_MS, process)
             self._unreachable = []
 
         def problem() -> str:
             return f"{''.join(self._unreachable)}: {client.error}" if user.alive else ""
 
-        user = SimProcess(state.cluster, CLIENT_HOST, body)
+        user = state.spawn(body)
         state.wait(failure, problem, RECOVERY_MS + extra_ms)
-
-    def _evaluate(self) -> Outcome:
-        return evaluate(self._state, self._unreachable)

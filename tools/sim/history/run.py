@@ -12,14 +12,15 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history import migrations
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, draw_outage, is_aimed
-from starling.tools.sim.history.machines import OTHER, Machine
+from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.migrations import open_slots
 from starling.tools.sim.history.operator import HOSTS_MAX
-from starling.tools.sim.history.outcome import Outcome
-from starling.tools.sim.history.phases import RECOVERY_MS, Run, new_state, without_gc
+from starling.tools.sim.history.outcome import Outcome, evaluate
+from starling.tools.sim.history.phases import RECOVERY_MS, Run, new_state
+from starling.tools.sim.history.runner import simulate, unsettled
 from starling.tools.sim.history.sickness import unwell
 from starling.tools.sim.history.state import NotRecovered, RunState, Setup
-from starling.tools.sim.nodes.cluster import PORT, NoReplyError
+from starling.tools.sim.nodes.cluster import PORT
 
 DURATION_MS = 5000
 SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
@@ -49,8 +50,7 @@ def try_history(
     `acks` is the number of replicas that must ack each write. `kinds` names the enabled operations and faults
     (see kinds.py), which go on for `duration_ms`. By default, the seed picks the number of `shards`.
     """
-    with without_gc():
-        return _RunByHand(_new_state(seed, acks, kinds, shards), duration_ms).run(with_timeline)
+    return simulate(lambda: _RunByHand(_new_state(seed, acks, kinds, shards), duration_ms), with_timeline)
 
 
 def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) -> RunState:
@@ -63,13 +63,13 @@ def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) 
     return new_state(RunState, seed, kinds, acks, SLOTS, setup)
 
 
-class _RunByHand(Run[RunState]):
+class _RunByHand(Run[RunState, Outcome]):
     def __init__(self, state: RunState, duration_ms: int) -> None:
         super().__init__(state, duration_ms)
         self._admin = Admin(state, self._faults)
         self._aiming.change_voters = self._admin.migrations.change_voters
 
-    def _form(self) -> None:
+    def _found(self) -> None:
         state = self._state
         for _ in range(state.setup.shape.size + state.setup.spares):
             state.add_machine()
@@ -122,7 +122,7 @@ class _RunByHand(Run[RunState]):
             self._await_tools()
             if not (problem := open_slots(state)):
                 break
-            state.cluster.simulation.run_for(1000)
+            state.run_for(1000)
         if problem:
             raise NotRecovered(f"open after fix: {problem}")
 
@@ -162,19 +162,10 @@ class _RunByHand(Run[RunState]):
         return not core.me.is_replica and bool(core.me.owned or core.importing)
 
     def _unhealthy(self) -> str:
-        members = self._state.members()
-        ids = {host.node_id for host in members}
-        for host in members:
-            core = host.core
-            if any(each.node_id in core.peers for each in self._state.machines(OTHER)):
-                return f"{host.host} lists a member of another cluster"
-            if not core.is_ok:
-                return f"cluster_state:fail at {host.host}"
-            if core.me.primary_id in ids and not host.node.server.replica_side.link_up:
-                return f"master_link_status:down at {host.host}"
-            if core.me.owned and host.node.server.lacks_in_sync_replicas:
-                return f"too few replicas in sync at {host.host}"
-        return "" if self._admin.is_idle else "add-node did not finish"
+        return unsettled(self._state) or ("" if self._admin.is_idle else "add-node did not finish")
+
+    def _evaluate(self) -> Outcome:
+        return evaluate(self._state, self._unreachable)
 
 
 def _join(state: RunState, shards: int, rng: random.Random) -> None:
@@ -205,6 +196,5 @@ def _join(state: RunState, shards: int, rng: random.Random) -> None:
     ids = {host.node_id for host in hosts}
     for step in (commands, joins):
         for host, command in step:
-            if (reply := host.call(*command.split())) != b"OK":
-                raise NoReplyError(f"{command}: {reply!r}")
+            host.call_ok(*command.split())
         cluster.until(lambda: cluster.agree() and all(ids <= it.core.peers.keys() for it in hosts), _SETUP_MS)

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from functools import partial
 
 from starling.tools.sim.history.clients import HistoryClient, keys_of
-from starling.tools.sim.history.machines import CLIENT_HOST
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.process import SimProcess
@@ -24,12 +22,12 @@ class Service:
         }
         """The nodes of each shard that has test keys, by one of its slots."""
         self._state = state
-        self._clients = {slot: HistoryClient(next(state.client_numbers), state) for slot in self.shards}
+        self._clients = {slot: HistoryClient(state) for slot in self.shards}
         self._written_ms = dict.fromkeys(self.shards, 0)
         """When the last acknowledged write was sent."""
         self._is_over = False
         for slot in self.shards:
-            SimProcess(state.cluster, CLIENT_HOST, partial(self._write, slot))
+            state.spawn(self._write, slot)
 
     def _write(self, slot: int, process: SimProcess) -> None:
         rng = self._state.random(f"service {slot}")

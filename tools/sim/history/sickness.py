@@ -10,7 +10,6 @@ from starling.tools.sim.history.machines import READER_HOST
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.disk import DiskFault
-from starling.tools.sim.nodes.process import SimProcess
 
 DURATIONS_MS = (300, 1500, 3000)
 """How long a node is sick among other faults."""
@@ -77,7 +76,4 @@ def start_stuck_script(state: RunState, primary: SimHost, duration_ms: int) -> N
     """Has a client send a script that writes and then loops. Its write is checked like any other."""
     if slots := state.slots_of(primary):
         state.note("FAULT", f"a script loops for {duration_ms} ms at {primary.host}")
-        client = HistoryClient(next(state.client_numbers), state)
-        SimProcess(
-            state.cluster, READER_HOST, lambda _: client.write_and_loop(primary, slots[0], duration_ms)
-        )
+        state.spawn(HistoryClient(state).write_and_loop, primary, slots[0], duration_ms, host=READER_HOST)

@@ -8,14 +8,16 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from random import Random
 
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import is_aimed, is_drawn
-from starling.tools.sim.history.machines import COPY, MAIN, OTHER, Fleet, Machine, Partitions
+from starling.tools.sim.history.machines import CLIENT_HOST, COPY, MAIN, OTHER, Fleet, Machine, Partitions
 from starling.tools.sim.linearizability import Operation
 from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.nodes.process import SimProcess
 
 NODE_TIMEOUT_MS = 1000
 REPLACE_AFTER_MS = 1500
@@ -96,6 +98,8 @@ class RunState:
     """Debugging entries as (time, source, text), or None unless --timeline was given."""
 
     def __post_init__(self) -> None:
+        self.run_for: Callable[[int], None] = self.cluster.simulation.run_for
+        """Lets time pass. A preset replaces it to watch the nodes meanwhile."""
         self.partitions = Partitions(self.cluster)
         self.is_aimed = is_aimed(self.cluster.simulation.seed, self.kinds)
 
@@ -138,13 +142,17 @@ class RunState:
 
         self.later(delay_ms(), run)
 
+    def spawn(self, body: Callable[..., object], *args: object, host: str = CLIENT_HOST) -> SimProcess:
+        """Starts a client process, which `body` gets as its last argument."""
+        return SimProcess(self.cluster, host, partial(body, *args))
+
     def wait(self, failure: str, problem: Callable[[], str], timeout_ms: int) -> None:
         """Runs the simulation until `problem` returns "". Raises NotRecovered if that takes too long."""
         end_ms = self.now_ms + timeout_ms
         while text := problem():
             if self.now_ms > end_ms:
                 raise NotRecovered(f"{failure}: {text}")
-            self.cluster.simulation.run_for(POLL_MS)
+            self.run_for(POLL_MS)
 
     @contextmanager
     def recording_failure(self, category: str = "exception") -> Iterator[None]:
@@ -156,6 +164,11 @@ class RunState:
         except Exception as error:
             self.failures.append(f"{category}: {error!r}")
             self.note("CHECK", traceback.format_exc())
+
+    def start_timeline(self) -> None:
+        self.timeline, self.cluster.simulation.trace = [], []
+        if self.log:
+            self.detail("SETUP", self.log[0])
 
     def note(self, source: str, text: str, machines: Iterable[Machine] = ()) -> None:
         """Records a fault or an admin operation in the timeline, and in `log` for a failed run."""

@@ -9,13 +9,11 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import partial
 
 from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.sim.history.clients import REPLY_S, HistoryClient, keys_of
-from starling.tools.sim.history.machines import CLIENT_HOST
+from starling.tools.sim.history.clients import REPLY_S, HistoryClient, keys_of, retry
 from starling.tools.sim.history.state import RunState
-from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.process import SimProcess
 from starling.tools.sim.pairs.plan import Plan
 
@@ -48,7 +46,6 @@ class ShardClients:
         """Describes the first reply of nil for an existing key."""
         self._state = state
         self._plan = plan
-        self._simulation = state.cluster.simulation
         self._pause_ms = plan.timeout_ms // _REQUESTS_PER_TIMEOUT
         self._list = keys_of(self.slot)[2]
         self._keys = [f"{self._list}:{name}" for name in ("old", "a", "b")]
@@ -65,30 +62,30 @@ class ShardClients:
 
     def start(self) -> None:
         for times in self._served_ms.values():
-            times.append(self._simulation.now_ms)
+            times.append(self._state.now_ms)
         for host, work in itertools.product(self.hosts, (self._write, self._read)):
-            self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, partial(work, host)))
+            self._processes.append(self._state.spawn(work, host))
 
     def stop(self) -> None:
         for process in (*self._processes, *self._senders):
             process.kill()
 
     def _write(self, host: SimHost, process: SimProcess) -> None:
-        client = HistoryClient(next(self._state.client_numbers), self._state)
+        client = HistoryClient(self._state)
         while True:
             if host in self.primaries() and client.run_at(host, client.write, self._list, process):
-                self._served_ms["writes"].append(self._simulation.now_ms)
+                self._served_ms["writes"].append(self._state.now_ms)
             process.sleep(self._pause_ms / 1000)
 
     def _read(self, host: SimHost, process: SimProcess) -> None:
         # One held reply must not hide for a whole node timeout that later reads are answered.
-        client = Client((host.host, PORT), timeout_s=min(REPLY_S, self._plan.timeout_ms / 2000))
+        client = Client(host.address, timeout_s=min(REPLY_S, self._plan.timeout_ms / 2000))
         while True:
             with suppress(AdminError):
                 # READONLY is sent each time, because a busy node refuses it.
                 self._check(host, client.call_all([["READONLY"], ["MGET", *self._keys]])[1])
                 if host in self.primaries():
-                    self._served_ms["reads"].append(self._simulation.now_ms)
+                    self._served_ms["reads"].append(self._state.now_ms)
             process.sleep(self._pause_ms / 1000)
 
     def _check(self, host: SimHost, values: list[bytes | None]) -> None:
@@ -104,8 +101,7 @@ class ShardClients:
     def start_scripts(self, lasts_ms: int) -> None:
         """Sends the plan's script to each node that is or becomes the primary, again and again."""
         for host in self.hosts:
-            work = partial(self._retry_script, host, self._simulation.now_ms + lasts_ms)
-            self._senders.append(SimProcess(self._state.cluster, CLIENT_HOST, work))
+            self._senders.append(self._state.spawn(self._retry_script, host, self._state.now_ms + lasts_ms))
 
     @property
     def sends_scripts(self) -> bool:
@@ -113,13 +109,13 @@ class ShardClients:
 
     def _retry_script(self, host: SimHost, ends_ms: int, process: SimProcess) -> None:
         plan, note = self._plan, self._state.detail
-        began_ms, takes_ms, period_ms = self._simulation.now_ms, _ENDLESS_MS, plan.retry_ms
+        began_ms, takes_ms, period_ms = self._state.now_ms, _ENDLESS_MS, plan.retry_ms
         if plan.kind == "long-script":
             takes_ms, period_ms = plan.takes_ms, plan.takes_ms + plan.retry_ms + self._pause_ms
-        client = Client((host.host, PORT), timeout_s=_ENDLESS_MS / 1000)
+        client = Client(host.address, timeout_s=_ENDLESS_MS / 1000)
         reply: object = None
         # A last script that only one of the runs happens to refuse would spare that run a whole outage.
-        while self._simulation.now_ms < ends_ms or _is_refused(reply):
+        while self._state.now_ms < ends_ms or _is_refused(reply):
             reply = None
             if host in self.primaries():
                 note("FAULT", f"a script is sent to {host.host}")
@@ -130,17 +126,12 @@ class ShardClients:
                     process.sleep(self._pause_ms / 1000)
                 note("FAULT", f"the script at {host.host} returns {reply}")
             # At fixed times, or the run that ends a script sooner would get more of them.
-            process.sleep((period_ms - (self._simulation.now_ms - began_ms) % period_ms) / 1000)
+            process.sleep((period_ms - (self._state.now_ms - began_ms) % period_ms) / 1000)
 
     def read_list(self) -> SimProcess:
         """Starts a client that reads all that was appended, so that a lost write shows."""
-        client = HistoryClient(-1, self._state)
-
-        def read(process: SimProcess) -> None:
-            while not client.read(process, self._list):
-                process.sleep(self._pause_ms / 1000)
-
-        self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, read))
+        client = HistoryClient(self._state, -1)
+        self._processes.append(self._state.spawn(retry, client.read, self._list, self._pause_ms))
         return self._processes[-1]
 
     def is_served_since(self, when_ms: int) -> bool:
@@ -149,6 +140,6 @@ class ShardClients:
     def unserved_ms(self) -> Iterator[tuple[str, int]]:
         """Yields the total time so far in which no primary answered reads, and the same for writes."""
         for name, times in self._served_ms.items():
-            gaps = (end - start for start, end in itertools.pairwise([*times, self._simulation.now_ms]))
+            gaps = (end - start for start, end in itertools.pairwise([*times, self._state.now_ms]))
             total_ms = sum(gap - self._pause_ms for gap in gaps if gap > 1.5 * self._pause_ms)
             yield f"{name} of slot {self.slot}", total_ms

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import cast
@@ -13,8 +12,9 @@ from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outcome import Outcome, evaluate
 from starling.tools.sim.history.redundancy import differing_copy
 from starling.tools.sim.history.run import SLOTS
-from starling.tools.sim.history.state import POLL_MS, NotRecovered, RunState, Setup
-from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.history.runner import Preset, unsettled
+from starling.tools.sim.history.state import POLL_MS, RunState, Setup
+from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.disk import DiskFault
 from starling.tools.sim.pairs.clients import ShardClients
 from starling.tools.sim.pairs.plan import SCRIPTS, Plan
@@ -31,8 +31,8 @@ class TimedOutcome(Outcome):
     unserved_ms: dict[str, int] = field(default_factory=dict)
 
 
-class History:
-    def __init__(self, plan: Plan, *, is_on: bool, with_timeline: bool) -> None:
+class History(Preset[RunState, TimedOutcome]):
+    def __init__(self, plan: Plan, *, is_on: bool) -> None:
         self._plan = plan
         self._is_on = is_on
         settings = plan.settings | {"cluster_sick_failover": "yes" if is_on else "no"}
@@ -48,17 +48,8 @@ class History:
         """The shards whose last copy the plan has stopped, with settings that promise nothing then."""
         self._has_failure = bool(plan.incident)
         """Whether a node or link was down, so that asynchronous replication may have lost writes."""
-        self._with_timeline = with_timeline
-
-    def run(self) -> TimedOutcome:
-        state = self._state
-        with state.recording_failure():
-            self._form()
-            if self._with_timeline:
-                state.timeline, self._simulation.trace = [], []
-            self._disturb()
-            self._recover()
-        return self._evaluate()
+        self._state.run_for = self._run_for
+        self._wait = partial(self._state.wait, "not recovered", timeout_ms=_LIMIT_MS)
 
     def _form(self) -> None:
         state, cluster, plan = self._state, self._cluster, self._plan
@@ -113,7 +104,7 @@ class History:
         replicas = [host for host in shard.hosts if host is not primary]
         if plan.incident == "reconnect":
             state.note("FAULT", f"the replicas lose {primary.host} for {plan.incident_lasts_ms} ms")
-            pairs = {(host.host, (primary.host, PORT)) for host in replicas}
+            pairs = {(host.host, primary.address) for host in replicas}
             for host in replicas:
                 self._cluster.send(host.host, "CLIENT", "KILL", "TYPE", "master")
             state.later(5, partial(blocked.update, pairs))
@@ -139,7 +130,7 @@ class History:
         if self._stopped.issuperset(shard.hosts) and not has_copy:
             self._emptied.append(shard)
 
-    def _recover(self) -> None:
+    def _check(self) -> None:
         state = self._state
         if self._plan.kind == "endless-script":
             self._run_for(2 * self._plan.timeout_ms)
@@ -165,25 +156,16 @@ class History:
     def _unsettled(self) -> str:
         for host in self._cluster.hosts:
             core, server = host.core, host.node.server
-            if not (host.world.alive and core.is_ok):
-                return f"{host.host} is down, or has cluster_state:fail"
+            if host not in self._state.members() or not (core.me.owned or server.replica_side.link_up):
+                return f"{host.host} is down, or does not replicate"
             if server.health or server.scripting.is_suspended:
                 return f"{host.host} is sick: {server.sickness}"
-            if not (core.me.owned or host.node.server.replica_side.link_up):
-                return f"{host.host} does not replicate"
             in_sync = len(core.agreed_in_sync or ())
             if core.me.owned and self._cluster.write_acks and in_sync < self._plan.replicas:
                 return f"{host.host} has {in_sync} replicas in sync"
         if any(shard.sends_scripts for shard in self._shards):
             return "a script has no reply"
-        return "" if self._cluster.agree() else "the nodes' views differ"
-
-    def _wait(self, problem: Callable[[], str]) -> None:
-        ends_ms = self._simulation.now_ms + _LIMIT_MS
-        while text := problem():
-            if self._simulation.now_ms > ends_ms:
-                raise NotRecovered(f"not recovered: {text}")
-            self._run_for(POLL_MS)
+        return unsettled(self._state) or ("" if self._cluster.agree() else "the nodes' views differ")
 
     def _run_for(self, duration_ms: int) -> None:
         """Watches the nodes meanwhile, and restarts those that have exited once their disk works."""

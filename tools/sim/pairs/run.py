@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
-from starling.tools.sim.history.phases import without_gc
+from starling.tools.sim.history.runner import simulate
 from starling.tools.sim.pairs.history import History, TimedOutcome
 from starling.tools.sim.pairs.plan import KINDS, Plan, draw_kind, draw_plan
 
@@ -44,6 +45,5 @@ def try_pair(seed: int, kinds: tuple[str, ...] = KINDS, *, with_timeline: bool =
 
 
 def run_plan(plan: Plan, *, with_timeline: bool = False) -> Pair:
-    with without_gc():
-        on, off = (History(plan, is_on=is_on, with_timeline=with_timeline).run() for is_on in (True, False))
+    on, off = (simulate(partial(History, plan, is_on=is_on), with_timeline) for is_on in (True, False))
     return Pair(plan.seed, plan, on, off)

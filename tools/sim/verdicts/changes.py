@@ -14,7 +14,6 @@ from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import RunState
-from starling.tools.sim.nodes.cluster import PORT
 
 _WEIGHTS = {
     "crash": 5, "restart": 3, "wipe": 4, "pause": 2, "new-address": 1, "lost-files": 1,
@@ -80,7 +79,7 @@ class Changes:
         kind, machine = rng.choice(self._kinds), rng.choice((rng.random() < 0.4 and again) or machines)
         self._shard = state.shard_of(machine)
         self._actions[kind](machine)
-        state.cluster.simulation.run_for(_DELIVERY_MS)
+        state.run_for(_DELIVERY_MS)
         self.last_ms = max(self.last_ms, state.now_ms)
         if kind in _SILENT:
             self.last_silent_ms = state.now_ms
@@ -117,7 +116,7 @@ class Changes:
         target = state.by_id(machine.core.me.primary_id) or machine
         sources = self._others(target) if target is machine else [machine]
         state.note("FAULT", f"the client port of {target} is blocked for", sources)
-        state.cluster.network.blocked |= {(each.host, (target.host, PORT)) for each in sources}
+        state.cluster.network.blocked |= {(each.host, target.address) for each in sources}
 
     def _break_disk(self, machine: Machine) -> None:
         for each in self._random.choice(([machine], [machine], self._shard)):
@@ -128,7 +127,7 @@ class Changes:
         state = self._state
         machines = self._random.choice(([machine], self._shard, state.running()))
         self._configure(machines, "masterauth", "wrong")
-        state.cluster.simulation.run_for(_DELIVERY_MS)
+        state.run_for(_DELIVERY_MS)
         for each in machines:
             state.cluster.send(each.host, "CLIENT", "KILL", "TYPE", "master")
 
@@ -149,7 +148,7 @@ class Changes:
 
     def _control(self, name: str, entry: Machine, operation: Callable[[Control], object]) -> None:
         def run() -> None:
-            with closing(Control((entry.host, PORT), expects_node=True)) as control:
+            with closing(Control(entry.address, expects_node=True)) as control:
                 operation(control)
 
         self._state.note("ADMIN", f"{name} at", [entry])

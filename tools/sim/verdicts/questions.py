@@ -11,7 +11,6 @@ from starling.tools.admin.autopilot.overview import read_overview
 from starling.tools.admin.client import NO_AUTH, AdminError, Client
 from starling.tools.sim.history.machines import ADMIN_HOST, Machine
 from starling.tools.sim.history.state import NotRecovered, RunState
-from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
 _TOOL_MS = 120_000
@@ -41,13 +40,13 @@ def ask(state: RunState, entry: Machine, what: str, question: Callable[[Client],
 
     def run(_: SimProcess) -> None:
         try:
-            with closing(Client((entry.host, PORT))) as client:
+            with closing(Client(entry.address)) as client:
                 answer.update(question(client))
         except AdminError as error:
             answer["tool-error"] = str(error)
 
     state.note("CHECK", f"status {what} at", [entry])
-    tool = SimProcess(state.cluster, ADMIN_HOST, run)
+    tool = state.spawn(run, host=ADMIN_HOST)
     if state.timeline is not None:
         tool.after_receive = lambda host, data: _show_facts(state, host, data)
     if not state.cluster.simulation.run_until(lambda: not tool.alive, _TOOL_MS):

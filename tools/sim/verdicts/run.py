@@ -10,8 +10,9 @@ from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.outcome import Outcome, evaluate
-from starling.tools.sim.history.phases import RECOVERY_MS, new_state, without_gc
+from starling.tools.sim.history.phases import RECOVERY_MS, new_state
 from starling.tools.sim.history.run import SLOTS
+from starling.tools.sim.history.runner import Preset, simulate
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, NotRecovered, RunState, Setup
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.verdicts import questions
@@ -33,8 +34,7 @@ _CANDIDATES = 2
 
 def try_verdicts(seed: int, kinds: tuple[str, ...] = KINDS, *, with_timeline: bool = False) -> Outcome:
     """Simulates one history. The outcome's `hits` count the tool's answers by what followed them."""
-    with without_gc():
-        return _run(_new_state(seed), kinds, with_timeline)
+    return simulate(lambda: _History(_new_state(seed), kinds), with_timeline)
 
 
 def _new_state(seed: int) -> RunState:
@@ -50,40 +50,32 @@ def _new_state(seed: int) -> RunState:
     return state
 
 
-def _run(state: RunState, kinds: tuple[str, ...], with_timeline: bool) -> Outcome:
-    with state.recording_failure():
-        _form(state)
-        if with_timeline:
-            state.timeline, state.cluster.simulation.trace = [], []
-        state.detail("SETUP", state.log[0])
-        _History(state, kinds).run()
-    state.is_over = True
-    state.operations.clear()  # These faults may lose writes. Only a permitted stop must not.
-    return evaluate(state, [])
-
-
-def _form(state: RunState) -> None:
-    machines = [state.add_machine() for _ in range(state.setup.shape.size + state.setup.spares)]
-    if not machines[0].is_self_managing:
-        state.cluster.form(state.setup.shape.shards)
-    state.wait("no cluster", lambda: "down" * any(not it.core.is_ok for it in machines), RECOVERY_MS)
-    for name, value in _OPTIONAL.items():
-        if state.random(name).random() < 0.4:
-            state.log[0] += f", {name} {value}"
-            for machine in machines:
-                machine.configure(name, value)
-
-
-class _History:
+class _History(Preset[RunState, Outcome]):
     def __init__(self, state: RunState, kinds: tuple[str, ...]) -> None:
         self._state = state
         self._random = state.random("questions")
-        self._run_for = state.cluster.simulation.run_for
-        self._changes = Changes(state, kinds)
-        self._writers = Writers(state)
+        self._kinds = kinds
         self._stopped: list[Machine] = []
 
-    def run(self) -> None:
+    def _form(self) -> None:
+        state = self._state
+        machines = [state.add_machine() for _ in range(state.setup.shape.size + state.setup.spares)]
+        if not machines[0].is_self_managing:
+            state.cluster.form(state.setup.shape.shards)
+        state.wait("no cluster", lambda: "down" * any(not it.core.is_ok for it in machines), RECOVERY_MS)
+        for name, value in _OPTIONAL.items():
+            if state.random(name).random() < 0.4:
+                state.log[0] += f", {name} {value}"
+                for machine in machines:
+                    machine.configure(name, value)
+        self._changes = Changes(state, self._kinds)
+        self._writers = Writers(state)
+
+    def _evaluate(self) -> Outcome:
+        self._state.operations.clear()  # These faults may lose writes. Only a permitted stop must not.
+        return evaluate(self._state, [])
+
+    def _disturb(self) -> None:
         """Adds faults in rounds, until the cluster no longer takes writes. Raises NotRecovered."""
         rng = self._random
         if outage := self._writers.outage_after(RECOVERY_MS):
@@ -91,10 +83,10 @@ class _History:
         for _ in range(_ROUNDS):
             for _ in range(rng.choice((1, 1, 2))):
                 self._changes.make()
-                self._run_for(rng.randint(0, rng.choice((0, 50, 500, 1500))))
+                self._state.run_for(rng.randint(0, rng.choice((0, 50, 500, 1500))))
             if rng.random() < 0.5:
                 self._check_stop()
-            self._run_for(max(0, self._changes.last_ms + self._still_ms() - self._state.now_ms))
+            self._state.run_for(max(0, self._changes.last_ms + self._still_ms() - self._state.now_ms))
             is_served = self._check_verdict()
             if rng.random() < 0.4:
                 self._check_stop()

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 
 from starling.tools.sim.history import json_lists
 from starling.tools.sim.history.clients import HistoryClient, keys_of
-from starling.tools.sim.history.machines import CLIENT_HOST, Machine
+from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
 from starling.tools.sim.linearizability import APPEND, NEVER_US
 from starling.tools.sim.nodes.process import SimProcess
@@ -33,13 +32,13 @@ class Writers:
 
     def _start(self, slot: int) -> None:
         state = self._state
-        self._clients[slot], self._streaks[slot] = HistoryClient(next(state.client_numbers), state), []
-        SimProcess(state.cluster, CLIENT_HOST, partial(self._write, slot))
+        self._clients[slot], self._streaks[slot] = HistoryClient(state), []
+        state.spawn(self._write, slot)
 
     def _write(self, slot: int, process: SimProcess) -> None:
         state, client, streak = self._state, self._clients[slot], self._streaks[slot]
         rng = state.random(f"writer {slot}")
-        while not state.is_over:
+        while True:
             sent_ms = state.now_ms
             if client.run_at(self._owner(slot), client.write, keys_of(slot)[2], process):
                 streak.append(sent_ms)
@@ -75,7 +74,7 @@ class Writers:
                 return ""
             if state.now_ms > began_ms + timeout_ms:
                 return f"slot {failing[0]}: {self._clients[failing[0]].error}"
-            state.cluster.simulation.run_for(POLL_MS)
+            state.run_for(POLL_MS)
 
     def acknowledged(self) -> set[Write]:
         appends = (each for each in self._state.operations if each.kind == APPEND)
