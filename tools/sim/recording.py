@@ -40,7 +40,8 @@ _COMMANDS = {
 _OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
 _RETRIED = ("MOVED", "ASK", "TRYAGAIN")
 _REFUSALS = (*_RETRIED, "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "BUSY")
-"""Errors of the checks that precede a command. Only NOREPLICAS can also replace a reply, and then says so."""
+"""Errors of the checks that precede a command. One that replaces a reply instead says so."""
+_UNCERTAIN = ("may have been applied", "may still take effect")
 
 
 class NotSentError(UnreachableError):
@@ -53,7 +54,7 @@ def is_refused(error: AdminError) -> bool:
     A history leaves such a write out, so that the check fails if it takes effect after all.
     """
     if isinstance(error, ServerError):
-        return error.code in _REFUSALS and "may have been applied" not in error.reply
+        return error.code in _REFUSALS and not any(each in error.reply for each in _UNCERTAIN)
     return isinstance(error, NotSentError) or isinstance(error.__cause__, ConnectionRefusedError)
 
 

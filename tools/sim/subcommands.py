@@ -37,7 +37,7 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
-from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, BY_HAND, NAMES, SELF_MANAGING, select
+from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, BY_HAND, NAMES, SEARCH, SELF_MANAGING, select
 from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
 from starling.tools.sim.history.outcome import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import DURATION_MS, try_history
@@ -119,6 +119,7 @@ Timeline = Annotated[
         "offending key, for each failing seed or when running a single seed.",
     ),
 ]
+Search = Annotated[bool, typer.Option("--search", help="Add clients that change indexes and search.")]
 Brief = Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")]
 
 
@@ -243,6 +244,7 @@ def history(
     shards: Annotated[
         int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=3, max=5)
     ] = None,
+    search: Search = False,
     duration_ms: FaultDuration = DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -254,6 +256,7 @@ def history(
     1 if any seed fails.
     """
     kinds = select(_kinds(only, _HISTORY_KINDS, "--only"), _kinds(without, _HISTORY_KINDS, "--without"))
+    kinds |= {SEARCH} if search else set()
     work = partial(
         try_history, acks=acks, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
     )
@@ -289,6 +292,7 @@ def autopilot(
     one_address: Annotated[
         bool, typer.Option("--one-address", help="Add plain clients that pipeline through standalone-port.")
     ] = False,
+    search: Search = False,
     duration_ms: FaultDuration = AUTOPILOT_DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -304,6 +308,9 @@ def autopilot(
         _kinds(without, _AUTOPILOT_KINDS, "--without"),
         AUTOPILOT_GROUPS,
     )
+    kinds |= {SEARCH} if search else set()
+    if search and unsharded:
+        raise typer.BadParameter("needs a sharded cluster", param_hint="--search")
     work = partial(
         try_autopilot,
         unsharded=unsharded,
@@ -417,8 +424,9 @@ def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
 
 
 def _show_hits(title: str, hits: Counter[str]) -> None:
-    if hits:
-        say(f"{title}: {', '.join(f'{name} {count}' for name, count in sorted(hits.items()))}")
+    for label, is_query in ((title, False), ("Search", True)):
+        if names := sorted(name for name in hits if name.startswith("queries") == is_query):
+            say(f"{label}: {', '.join(f'{name} {hits[name]}' for name in names)}")
 
 
 def _search(

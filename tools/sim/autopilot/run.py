@@ -21,7 +21,7 @@ from starling.tools.sim.autopilot.shared_changes import SharedChanges
 from starling.tools.sim.autopilot.shared_checks import SharedChecks
 from starling.tools.sim.autopilot.state import ManagedState, label
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.history.kinds import DEFAULT, draw_outage
+from starling.tools.sim.history.kinds import DEFAULT, SEARCH, draw_outage
 from starling.tools.sim.history.outcome import Outcome, evaluate
 from starling.tools.sim.history.phases import Run, new_state
 from starling.tools.sim.history.runner import simulate
@@ -65,17 +65,18 @@ def try_autopilot(
 
 def _new_state(seed: int, kinds: frozenset[str], unsharded: bool, one_address: bool = False) -> ManagedState:
     rng = random.Random(f"autopilot {seed}")
-    acks = int(rng.random() < 0.85 or one_address)
+    needs_acks = one_address or SEARCH in kinds
+    acks = int(rng.random() < 0.85 or needs_acks)
     shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
     if unsharded:
         acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
     outage = draw_outage(seed, kinds)
     if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
         shape = Shape(1, 4) if unsharded else Shape(3, 2)
-    if outage and rng.random() < 0.2 and not one_address:
+    if outage and rng.random() < 0.2 and not needs_acks:
         acks = 0
     spares = rng.choice((0, 1, 1, 2) if shape.size < 8 else (0, 0, 1))
-    has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds) == 1)
+    has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds - {SEARCH}) == 1)
     setup = Setup(
         shape,
         spares=spares,
@@ -135,7 +136,7 @@ class _Run(Run[ManagedState, ManagedOutcome]):
         for work in _PLAIN_CLIENTS * state.setup.one_address:
             self._plain_clients.append(state.spawn(work, PlainClient(state)))
         may_restart = "rolling-restart" in state.kinds and not state.setup.maxmemory
-        if may_restart and (self._random.random() < 0.09 or len(state.kinds) == 1):
+        if may_restart and (self._random.random() < 0.09 or len(state.kinds - {SEARCH}) == 1):
             with self._without_faults():
                 self._restart_in_turn()
             return

@@ -114,6 +114,8 @@ DIRECTORIES = {
     "damaged-aof": "one node, a shard or all are killed, one AOF is damaged, and they start in any order",
 }
 """Faults that follow the others (directories.py). They too are injected only when named in --only."""
+SEARCH = "search"
+"""The kind that --search adds (searches.py)."""
 
 KEY_BY_KEY = frozenset(("cli-reshard", "reshard", "fix"))
 """The operations that open slots. Without them, a run must end in order without `starling fix`."""
@@ -149,7 +151,7 @@ def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
     """Returns whether a run has a kind that only a share of all runs has. If few kinds are selected, every
     run has them.
     """
-    count = len(kinds - {"quick-restart", "partition-admin", "one-way-reject"})  # A name may imply these.
+    count = len(kinds - {"quick-restart", "partition-admin", "one-way-reject", SEARCH})  # May be implied.
     return kind in kinds and (count <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
 
 

@@ -104,7 +104,7 @@ class Migrations:
         slots = slotset.from_slots(each for each in test_slots if each == slot or rng.random() < 0.3)
         # A primary that has only test slots keeps it that way, so that it can lose its last one.
         if target.core.me.owned.bit_count() > len(test_slots) and rng.random() < 0.4:
-            slots |= slotset.from_ranges([(slot - rng.randint(0, _NEIGHBOURS), slot + _NEIGHBOURS)])
+            slots |= slotset.from_ranges([(max(0, slot - rng.randint(0, _NEIGHBOURS)), slot + _NEIGHBOURS)])
         return slots & source.core.me.owned
 
     @staticmethod

@@ -13,12 +13,13 @@ from starling.tools.sim.history.clients import HistoryClient, keys_of, retry
 from starling.tools.sim.history.directories import DirectoryFaults
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.kinds import draw_outage, is_drawn
+from starling.tools.sim.history.kinds import SEARCH, draw_outage, is_drawn
 from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
 from starling.tools.sim.history.redundancy import differing_copy
 from starling.tools.sim.history.runner import Preset, Result, State
+from starling.tools.sim.history.searches import check_searches, start_searches
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, Setup
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -75,6 +76,7 @@ class Run(Preset[State, Result]):
             self._state.add_other_cluster(self._random.choice(("", "other")))
         self._found()
         self._directories.start()
+        self._searches = start_searches(self._state) if SEARCH in self._state.kinds else []
 
     def _check(self) -> None:
         state = self._state
@@ -141,6 +143,8 @@ class Run(Preset[State, Result]):
 
     def _check_data(self) -> None:
         self._use_every_key("unreachable at the end")
+        if self._searches:
+            check_searches(self._state, self._searches, RECOVERY_MS)
         self._state.wait("copies differ", partial(differing_copy, self._state), RECOVERY_MS)
 
     def _use_every_key(self, failure: str, extra_ms: int = 0) -> None:

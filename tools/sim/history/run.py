@@ -11,7 +11,7 @@ from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history import migrations
 from starling.tools.sim.history.admin import Admin
-from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, draw_outage, is_aimed
+from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, SEARCH, draw_outage, is_aimed
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.migrations import open_slots
 from starling.tools.sim.history.operator import HOSTS_MAX
@@ -60,7 +60,8 @@ def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) 
     least = min(max(acks, 1), 2)
     setup = Setup(Shape(shards or drawn, least), seeds=(0, 1, 2), spares=3 * (replicas > least))
     setup.zones, setup.has_hostnames = rng.choice((0, 2, 4, 4)), rng.random() < 0.5
-    return new_state(RunState, seed, kinds, acks, SLOTS, setup)
+    slots = (0, *SLOTS[1:]) if SEARCH in kinds else SLOTS  # The owner of slot 0 changes the indexes.
+    return new_state(RunState, seed, kinds, acks, slots, setup)
 
 
 class _RunByHand(Run[RunState, Outcome]):
