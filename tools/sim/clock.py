@@ -66,6 +66,9 @@ class Simulation:
         heapq.heappush(self._heap, (max(when_us, self.now_us), self._number, event))
         return event
 
+    def after(self, delay_us: int, node: str, what: str, action: Callable[[], object]) -> ScheduledEvent:
+        return self.at(self.now_us + delay_us, node, what, action)
+
     def note(self, node: str, what: str) -> None:
         """Adds a line to the trace, the event log whose hash is used to check that two runs are identical."""
         line = f"{self.now_us} {node} {what}"

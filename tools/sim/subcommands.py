@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from statistics import mean
-from typing import Annotated, TypeVar
+from typing import Annotated, NoReturn, TypeVar
 
 import typer
 from rich.console import Console
@@ -225,11 +225,10 @@ def faults(
     results = progress(run_jobs(try_seed, jobs, workers=workers or None), seeds, "faults")
     found = [broken for broken in results if broken is not None]
     if as_json:
-        typer.echo(json.dumps({"seeds": seeds, "broken": [asdict(broken) for broken in found]}))
-    else:
-        for broken in found:
-            _show_broken(broken)
-        say(f"{seeds} seeds, {len(found)} violated an invariant")
+        _exit_with_json(found, seeds=seeds)
+    for broken in found:
+        _show_broken(broken)
+    say(f"{seeds} seeds, {len(found)} violated an invariant")
     raise typer.Exit(1 if found else 0)
 
 
@@ -263,19 +262,17 @@ def history(
     found, broken = _search("history", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     lost = sum(len(outcome.appends.lost) for outcome in found)
     if as_json:
-        as_dict = [asdict(outcome) for outcome in broken]
-        typer.echo(json.dumps({"seeds": seeds, "acks": acks, "lost": lost, "broken": as_dict}))
-    else:
-        operations = sum(outcome.operations for outcome in found)
-        acknowledged = sum(outcome.appends.acknowledged for outcome in found)
-        say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations")
-        if struck := Counter(step for outcome in found for step in outcome.struck_steps):
-            counts = ", ".join(f"{step} {struck[step]}" for step in MIGRATION_STEPS)
-            say(f"Faults and failovers aimed at steps of atomic migrations: {counts}")
-        _show_hits("Faults aimed at events", sum((Counter(each.hits) for each in found), Counter[str]()))
-        if checked := sum(outcome.checked_liveness for outcome in found):
-            say(f"Primaries that had to be replaced while they stayed down: {checked}")
-        say(f"{acknowledged} acknowledged appends; {lost} lost; {len(broken)} seeds failed")
+        _exit_with_json(broken, seeds=seeds, acks=acks, lost=lost)
+    operations = sum(outcome.operations for outcome in found)
+    acknowledged = sum(outcome.appends.acknowledged for outcome in found)
+    say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations")
+    if struck := Counter(step for outcome in found for step in outcome.struck_steps):
+        counts = ", ".join(f"{step} {struck[step]}" for step in MIGRATION_STEPS)
+        say(f"Faults and failovers aimed at steps of atomic migrations: {counts}")
+    _show_hits("Faults aimed at events", sum((Counter(each.hits) for each in found), Counter[str]()))
+    if checked := sum(outcome.checked_liveness for outcome in found):
+        say(f"Primaries that had to be replaced while they stayed down: {checked}")
+    say(f"{acknowledged} acknowledged appends; {lost} lost; {len(broken)} seeds failed")
     raise typer.Exit(1 if broken else 0)
 
 
@@ -323,12 +320,10 @@ def autopilot(
     steps = sum((Counter(outcome.steps) for outcome in found), Counter[str]())
     hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
     if as_json:
-        as_dict = [asdict(outcome) for outcome in broken]
-        typer.echo(json.dumps({"seeds": seeds, "steps": steps, "hits": hits, "broken": as_dict}))
-    else:
-        _show_coverage(steps, hits)
-        operations = sum(outcome.operations for outcome in found)
-        say(f"{seeds} seeds, {operations} checked client operations; {len(broken)} seeds failed")
+        _exit_with_json(broken, seeds=seeds, steps=steps, hits=hits)
+    _show_coverage(steps, hits)
+    operations = sum(outcome.operations for outcome in found)
+    say(f"{seeds} seeds, {operations} checked client operations; {len(broken)} seeds failed")
     raise typer.Exit(1 if broken else 0)
 
 
@@ -356,13 +351,11 @@ def pairs(
     found, broken = _search("pairs", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     hits = sum((Counter(pair.on.hits) for pair in found), Counter[str]())
     if as_json:
-        as_dict = [asdict(pair) | {"reason": pair.reason} for pair in broken]
-        typer.echo(json.dumps({"seeds": seeds, "hits": hits, "broken": as_dict}))
-    else:
-        _show_hits("Runs with the directive that had", hits)
-        _show_service(found)
-        acknowledged = sum(pair.on.appends.acknowledged for pair in found)
-        say(f"{seeds} pairs, {acknowledged} checked writes; {len(broken)} seeds failed")
+        _exit_with_json(broken, seeds=seeds, hits=hits)
+    _show_hits("Runs with the directive that had", hits)
+    _show_service(found)
+    acknowledged = sum(pair.on.appends.acknowledged for pair in found)
+    say(f"{seeds} pairs, {acknowledged} checked writes; {len(broken)} seeds failed")
     raise typer.Exit(1 if broken else 0)
 
 
@@ -386,11 +379,16 @@ def verdicts(
     found, broken = _search("verdicts", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
     if as_json:
-        typer.echo(json.dumps({"seeds": seeds, "hits": hits, "broken": [asdict(each) for each in broken]}))
-    else:
-        for name, count in sorted(hits.items()):
-            say(f"{count:>7} {name}")
-        say(f"{seeds} seeds; {len(broken)} failed")
+        _exit_with_json(broken, seeds=seeds, hits=hits)
+    for name, count in sorted(hits.items()):
+        say(f"{count:>7} {name}")
+    say(f"{seeds} seeds; {len(broken)} failed")
+    raise typer.Exit(1 if broken else 0)
+
+
+def _exit_with_json(broken: Sequence[HistoryOutcome | Pair | SeedFailure], **totals: object) -> NoReturn:
+    details = [asdict(each) | ({"reason": each.reason} if isinstance(each, Pair) else {}) for each in broken]
+    typer.echo(json.dumps(totals | {"broken": details}))
     raise typer.Exit(1 if broken else 0)
 
 

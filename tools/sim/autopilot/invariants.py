@@ -99,7 +99,7 @@ class Invariants:
     def _started(self, machine: Machine) -> None:
         now, before = _look_at(machine), self._watched.get(machine)
         self._state.names[now.node_id] = machine.name
-        watched = self._watched[machine] = _Watched(now, machine.core.members.shard_id(machine.core.me))
+        watched = self._watched[machine] = _Watched(now, machine.shard_id)
         if before is not None and before.seen.node_id == now.node_id:
             watched.synced_ms = before.synced_ms
             watched.is_released = before.is_released and now.primary_id is None
@@ -119,15 +119,13 @@ class Invariants:
         self._check_identity(machine, before, now)
         if machine.group == MAIN and machine.is_member:
             if now.owned or now.node_id in self._claims:
-                self._claims[now.node_id] = _Claim(
-                    now.config_epoch, now.node_id, _shard_of(machine), now.owned
-                )
+                self._claims[now.node_id] = _Claim(now.config_epoch, now.node_id, machine.shard_id, now.owned)
             if now.coordinator_term:
                 self._check_coordinator(machine, before, now)
             if before.node_id == now.node_id and before.cluster_id and not before.is_founding:
                 self._check_actions(machine, watched, before)
         if (before.node_id, before.primary_id) != (now.node_id, now.primary_id):
-            watched.shard_id = _shard_of(machine)
+            watched.shard_id = machine.shard_id
 
     def _read_disk(self, machine: Machine, watched: _Watched) -> None:
         """Notes which term and record the node has fsynced."""
@@ -242,11 +240,11 @@ class Invariants:
             self._require(machine, watched.accepted, StepKind.MOVE)
         # A failover changes roles too, but only within a shard.
         if now.primary_id != before.primary_id and not (before.owned or now.owned):
-            if now.primary_id is None and _shard_of(machine) != watched.shard_id:
+            if now.primary_id is None and machine.shard_id != watched.shard_id:
                 self._require(machine, open_step, StepKind.RELEASE)
                 self._check_copies(machine, before.primary_id or "")
                 watched.is_released = True
-            elif before.primary_id is None and _shard_of(machine) != watched.shard_id:
+            elif before.primary_id is None and machine.shard_id != watched.shard_id:
                 self._require(machine, open_step, StepKind.ATTACH)
         if now.primary_id is not None or now.has_migrations:
             watched.is_released = False
@@ -322,10 +320,6 @@ def _exports(machine: Machine) -> tuple[str, ...]:
     """Returns the ids of the node's outgoing migrations that it has not committed yet."""
     records = machine.core.slot_map.own_migrations
     return tuple(key for key, each in records.items() if each.phase in (Phase.COPYING, Phase.HOLDING))
-
-
-def _shard_of(machine: Machine) -> str:
-    return machine.core.members.shard_id(machine.core.me)
 
 
 @lru_cache(maxsize=256)

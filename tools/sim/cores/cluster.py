@@ -92,6 +92,11 @@ class SimNode:
     def is_running(self) -> bool:
         return self.alive and not self.paused
 
+    @property
+    def owners(self) -> tuple[tuple[str, int], ...]:
+        """The id and the slots of each primary, in this node's view."""
+        return tuple((peer.node_id, peer.owned) for peer in self.core.members.primaries)
+
     def now_ms(self, now_us: int) -> int:
         """Converts simulation time to the time on this node's clock."""
         if self.clock_rate == 1.0:
@@ -290,7 +295,7 @@ class CoreCluster(BusSimulation):
         running = self.running()
         if len({node.core.members.view_hash for node in running}) > 1:
             return False
-        return len({(node.core.members.primary_ids, _owned(node.core)) for node in running}) <= 1
+        return len({node.owners for node in running}) <= 1
 
     # Admin commands and faults
 
@@ -565,7 +570,3 @@ class CoreCluster(BusSimulation):
             return
         target.core.receive(target.now_ms(self.now_us), source, message)
         self._after_input(target)
-
-
-def _owned(core: Core) -> tuple[int, ...]:
-    return tuple(peer.owned for peer in core.members.primaries)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from starling.tools.sim.cores.measure import Case, Outcome
-from starling.tools.sim.cores.runs import measured, percentile
+from starling.tools.sim.cores.runs import measured, percentile, percentiles
 
 SEEDS = {100: 200, 1000: 50, 10_000: 3}
 """Maps a cluster size to the default number of simulation runs (one per random seed) for a measurement."""
@@ -29,12 +29,6 @@ class Goal:
     loss: float = 0.0
     node_timeout_ms: int = 1000
     seeds: Mapping[int, int] = field(default_factory=lambda: SEEDS)
-
-    def case(self, case: Case) -> Case:
-        """Returns a copy of the simulation parameters `case` with this goal's packet loss and node
-        timeout.
-        """
-        return replace(case, loss=self.loss, node_timeout_ms=self.node_timeout_ms)
 
 
 GOALS = (
@@ -110,7 +104,8 @@ def measure_goals(
     runs: dict[tuple[str, Case], list[Goal]] = {}
     for goal in goals_at(case.nodes):
         if not names or goal.measure in names:
-            runs.setdefault((goal.measure, goal.case(case)), []).append(goal)
+            first = replace(case, loss=goal.loss, node_timeout_ms=goal.node_timeout_ms)
+            runs.setdefault((goal.measure, first), []).append(goal)
     for (measure, first), same in runs.items():
         count = seeds_of(same[0], case, seeds)
         outcomes = []
@@ -132,6 +127,5 @@ def seeds_of(goal: Goal, case: Case, seeds: int) -> int:
 def _result(goal: Goal, nodes: int, outcomes: list[Outcome]) -> GoalResult:
     values = [outcome.figures[goal.figure] for outcome in outcomes]
     known = [value for value in values if value is not None]
-    is_complete = len(known) == len(values)
     median = percentile(known, 0.5) if len(known) * 2 > len(values) else None
-    return GoalResult(goal, nodes, median, percentile(known, 0.99) if is_complete else None, outcomes)
+    return GoalResult(goal, nodes, median, percentiles(outcomes)[goal.figure], outcomes)

@@ -152,13 +152,9 @@ def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
     if not running:
         return
     claimed: dict[str, int] = {node.name: node.core.me.owned for node in running}
-    seen = {
-        node.name: [(peer.node_id, peer.owned) for peer in node.core.members.primaries] for node in running
-    }
-    first = running[0].name
-    for name, owners in seen.items():
-        if owners != seen[first]:
-            raise InvariantBroken(f"{name} and {first} disagree on slot ownership")
+    for node in running:
+        if node.owners != running[0].owners:
+            raise InvariantBroken(f"{node.name} and {running[0].name} disagree on slot ownership")
     taken = 0
     for name, owned in claimed.items():
         if owned & taken:

@@ -35,7 +35,7 @@ def autopilot(case: Case) -> Outcome:
     cluster.manage(shape, SEEDS)
     begin_ms = cluster.now_ms
     for number in range(1, case.nodes + 1):
-        cluster.at(begin_ms + cluster.rng.randrange(START_SPREAD_MS), cluster.add, f"n{number}")
+        cluster.call_later(cluster.rng.randrange(START_SPREAD_MS), cluster.add, f"n{number}")
     cluster.run(START_SPREAD_MS)
     figures: dict[str, float | None] = {}
     for name, holds in (("serving_ms", _serves), ("stable_ms", is_stable)):

@@ -175,8 +175,8 @@ def crash(case: Case) -> Outcome:
     victim = cluster.rng.choice([node for node in cluster.running() if not node.core.me.is_replica])
     cluster.kill(victim.name)
     cluster.traffic.clear()
-    subject = victim.core.me.node_id
-    arrivals = Arrivals(cluster, cluster.running(), lambda node: _fails(node, subject))
+    dead = {victim.core.me.node_id}
+    arrivals = Arrivals(cluster, cluster.running(), lambda node: _all_fail(node, dead))
     last_ms = arrivals.finish(case.wait_limit_ms)
     figures = {"first_ms": min(arrivals.times_ms, default=None), "last_ms": last_ms}
     figures["false_fails"] = false_fails(cluster)
@@ -201,11 +201,6 @@ def failover(case: Case) -> Outcome:
     last_ms = arrivals.finish(case.wait_limit_ms)
     figures = {"first_ms": min(arrivals.times_ms, default=None), "last_ms": last_ms}
     return outcome_of(case, cluster, figures, arrivals.times_ms)
-
-
-def _fails(node: SimNode, subject: str) -> bool:
-    peer = node.core.members.failing.get(subject)
-    return peer is not None and peer.failed
 
 
 def false_fails(cluster: CoreCluster) -> int:
@@ -308,7 +303,7 @@ def pauses(case: Case) -> Outcome:
     def pause(name: str) -> None:
         length_ms = cluster.rng.randrange(1, max(2, case.node_timeout_ms // 2))
         cluster.stop(name)
-        cluster.at(cluster.now_ms + length_ms, cluster.resume, name)
+        cluster.call_later(length_ms, cluster.resume, name)
 
     mean_ms = case.node_timeout_ms // 4
     every_ms = max(1, round(mean_ms / (case.nodes * case.paused_share)))

@@ -39,7 +39,6 @@ class CoreNetwork:
         self._one_way: set[tuple[str, str]] = set()
         self._flapping: dict[frozenset[str], int] = {}
         self._filtered: set[str] = set()
-        self._is_healthy = True
         self._streams: dict[tuple[str, str], int] = {}
 
     # Faults
@@ -47,22 +46,18 @@ class CoreNetwork:
     def split(self, *sides: Collection[str]) -> None:
         """Partitions the network into these sides. Nodes that are not listed form one more side."""
         self._side = {name: number for number, side in enumerate(sides, 1) for name in side}
-        self._is_healthy = False
 
     def cut(self, source: str, target: str) -> None:
         """Blocks traffic from `source` to `target`. The opposite direction still works."""
         self._one_way.add((source, target))
-        self._is_healthy = False
 
     def flap(self, one: str, other: str, period_ms: int) -> None:
         """Makes the link between two nodes alternate between up and down every `period_ms`."""
         self._flapping[frozenset((one, other))] = period_ms * 1000
-        self._is_healthy = False
 
     def filter(self, names: Collection[str]) -> None:
         """Blocks datagrams to and from these nodes, like a firewall that allows only TCP."""
         self._filtered.update(names)
-        self._is_healthy = False
 
     def heal(self) -> None:
         """Restores full connectivity: removes all partitions, one-way blocks, flapping links and UDP
@@ -72,17 +67,14 @@ class CoreNetwork:
         self._one_way.clear()
         self._flapping.clear()
         self._filtered.clear()
-        self._is_healthy = True
 
     def is_cut(self, source: str, target: str, now_us: int) -> bool:
         """Returns whether traffic from `source` to `target` is blocked at this time."""
-        if self._is_healthy:
-            return False
         if self._side and self._side.get(source, 0) != self._side.get(target, 0):
             return True
-        if (source, target) in self._one_way:
+        if self._one_way and (source, target) in self._one_way:
             return True
-        period_us = self._flapping.get(frozenset((source, target)))
+        period_us = self._flapping.get(frozenset((source, target))) if self._flapping else None
         return period_us is not None and now_us // period_us % 2 == 1
 
     # Transport
@@ -102,9 +94,7 @@ class CoreNetwork:
         conditions = self.conditions
         if conditions.loss and self._rng.random() < conditions.loss:
             return []
-        if not self._is_healthy and (
-            self.is_cut(source, target, now_us) or not self._filtered.isdisjoint((source, target))
-        ):
+        if self.is_cut(source, target, now_us) or not self._filtered.isdisjoint((source, target)):
             return []
         if conditions.duplication and self._rng.random() < conditions.duplication:
             return [now_us + self.delay_us(), now_us + self.delay_us()]

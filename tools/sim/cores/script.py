@@ -81,6 +81,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from functools import partialmethod
 from itertools import groupby, takewhile
 
 from starling.cluster.core import admin_commands, nodes_format
@@ -279,8 +280,7 @@ class Script:
         owners: dict[object, list[str]] = {}
         for node in self.cluster.running():
             views.setdefault(node.core.members.view_hash, []).append(node.name)
-            seen = tuple((peer.node_id, peer.owned) for peer in node.core.members.primaries)
-            owners.setdefault(seen, []).append(node.name)
+            owners.setdefault(node.owners, []).append(node.name)
         what, groups = ("the views", views) if len(views) > 1 else ("slot ownership", owners)
         return f"{what}: {' | '.join(' '.join(names) for names in groups.values())}"
 
@@ -349,17 +349,15 @@ class Script:
 
     # Node faults
 
-    def do_kill(self, name: NodeName) -> None:
-        self.cluster.kill(name)
+    def _on_node(self, fault: Callable[[CoreCluster, str], object], name: NodeName) -> None:
+        fault(self.cluster, name)
 
-    def do_power_cut(self, name: NodeName) -> None:
-        self.cluster.power_cut(name)
-
-    def do_wipe(self, name: NodeName) -> None:
-        self.cluster.wipe(name)
-
-    def do_restart(self, name: NodeName) -> None:
-        self.cluster.restart(name)
+    do_kill = partialmethod(_on_node, CoreCluster.kill)
+    do_power_cut = partialmethod(_on_node, CoreCluster.power_cut)
+    do_wipe = partialmethod(_on_node, CoreCluster.wipe)
+    do_restart = partialmethod(_on_node, CoreCluster.restart)
+    do_stop = partialmethod(_on_node, CoreCluster.stop)
+    do_resume = partialmethod(_on_node, CoreCluster.resume)
 
     def do_move(self, name: NodeName, host: parse.Host) -> None:
         self.cluster.restart(name, host=host)
@@ -367,12 +365,6 @@ class Script:
     def do_rejoin(self, name: NodeName, other: NodeName) -> None:
         self.cluster.restart(name)
         self.cluster.meet(name, other)
-
-    def do_stop(self, name: NodeName) -> None:
-        self.cluster.stop(name)
-
-    def do_resume(self, name: NodeName) -> None:
-        self.cluster.resume(name)
 
     def do_name(self, name: NodeName, hostname: parse.Hostname) -> None:
         self.cluster.set_hostname(name, hostname)
@@ -421,12 +413,8 @@ class Script:
         command = parse_admin_command(named, self._meet)
         if not self.cluster.nodes[name].is_running:
             self._print(f"{name}: is not running")
-            return
-        try:
-            reply = self.cluster.run_admin(name, command)
-        except admin_commands.CommandRefused as refused:
-            reply = str(refused)
-        self._print(f"{name}: {reply}")
+        elif (reply := self._run_admin(name, command)) is not None:
+            self._print(f"{name}: {reply}")
 
     def do_reshard(self, slot: parse.Slot, name: NodeName, count: parse.Count = 1000) -> None:
         target = self.cluster.nodes[name]
@@ -442,10 +430,7 @@ class Script:
             *((node, assign_slot) for node in (target, source, *others) if not node.core.me.is_replica),
         ]
         for node, command in steps[:count]:
-            try:
-                self.cluster.run_admin(node.name, command)
-            except admin_commands.CommandRefused as refused:
-                self._print(f"{node.name}: {refused}")
+            if self._run_admin(node.name, command) is None:
                 return
 
     def do_migrate(self, ranges: str, name: NodeName, step: parse.MigrationStep = "") -> None:
@@ -472,10 +457,15 @@ class Script:
 
     def do_cancel(self, name: NodeName) -> None:
         for key in list(self.cluster.core(name).slot_map.own_migrations):
-            try:
-                self.cluster.run_admin(name, AbortMigration(key, "cancelled"))
-            except admin_commands.CommandRefused as refused:
-                self._print(f"{name}: {refused}")
+            self._run_admin(name, AbortMigration(key, "cancelled"))
+
+    def _run_admin(self, name: str, command: admin_commands.AdminCommand) -> str | None:
+        """Returns the node's reply, or prints its refusal and returns None."""
+        try:
+            return self.cluster.run_admin(name, command)
+        except admin_commands.CommandRefused as refused:
+            self._print(f"{name}: {refused}")
+            return None
 
     def _meet(self, node_id: str) -> admin_commands.Meet:
         if node_id not in self.cluster.by_id:

@@ -23,6 +23,7 @@ PRIMARIES_MAX = 16_384
 NODE_TIMEOUT_MS_MIN, NODE_TIMEOUT_MS_MAX = 100, 600_000
 DELAY_MS_MAX = 60_000.0
 SEED_MAX = 2**63 - 1
+_STEPS = (*Phase, "claimed")
 _RUN_MS_MAX = 3_600_000
 
 _Number = TypeVar("_Number", int, float)
@@ -47,9 +48,9 @@ integer = partial(_number, int, "whole number")
 decimal = partial(_number, float, "number")
 
 
-def _new_node(arg: str) -> str:
-    if re.fullmatch(r"n[1-9][0-9]{0,4}", arg) is None:
-        raise ScriptError(f"'{arg}' is not a node name such as n7")
+def _matching(pattern: str, what: str, arg: str) -> str:
+    if re.fullmatch(pattern, arg) is None:
+        raise ScriptError(f"'{arg}' is not {what}")
     return arg
 
 
@@ -59,22 +60,8 @@ def _host(arg: str) -> str:
     raise ScriptError(f"'{arg}' is not an IP address")
 
 
-def _hostname(arg: str) -> str:
-    if re.fullmatch(r"[a-z0-9][a-z0-9.-]{0,252}", arg) is None:
-        raise ScriptError(f"'{arg}' is not a hostname")
-    return arg
-
-
-def _phase(arg: str) -> str:
-    if arg != "claimed" and arg not in tuple(Phase):
-        raise ScriptError(f"'{arg}' is not one of {', '.join(Phase)}, claimed")
-    return arg
-
-
 def _yes_no(arg: str) -> bool:
-    if arg not in ("yes", "no"):
-        raise ScriptError(f"'{arg}' is not yes or no")
-    return arg == "yes"
+    return _matching("yes|no", "yes or no", arg) == "yes"
 
 
 def _name_value(parsers: Mapping[str, Parser]) -> Parser:
@@ -100,10 +87,10 @@ NodeName = NewType("NodeName", str)
 
 The caller of bind_args() supplies the parser for it, because only the caller knows which nodes exist.
 """
-NewNode = Annotated[str, _new_node]
+NewNode = Annotated[str, partial(_matching, r"n[1-9][0-9]{0,4}", "a node name such as n7")]
 Host = Annotated[str, _host]
-Hostname = Annotated[str, _hostname]
-MigrationStep = Annotated[str, _phase]
+Hostname = Annotated[str, partial(_matching, r"[a-z0-9][a-z0-9.-]{0,252}", "a hostname")]
+MigrationStep = Annotated[str, partial(_matching, "|".join(_STEPS), f"one of {', '.join(_STEPS)}")]
 Slot = Annotated[int, slot]
 Count = Annotated[int, count]
 Nodes = Annotated[int, integer(1, NODES_MAX)]

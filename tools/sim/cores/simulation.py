@@ -40,10 +40,6 @@ class BusSimulation:
         """The simulation time in milliseconds. The clocks of individual nodes can drift from it."""
         return self.now_us // 1000
 
-    def at(self, when_ms: int, action: Callable[..., object], *arguments: object) -> None:
-        """Schedules a callback at the given simulation time."""
-        self._push(when_ms * 1000, action, arguments)
-
     def run(self, duration_ms: int) -> None:
         self.run_until(lambda: False, duration_ms)
 
@@ -61,8 +57,8 @@ class BusSimulation:
             action(*arguments)
         return (self.now_us - start_us) // 1000
 
-    def call_later(self, delay_ms: int, action: Callable[[], None]) -> None:
-        self._push(self.now_us + delay_ms * 1000, action, ())
+    def call_later(self, delay_ms: int, action: Callable[..., object], *arguments: object) -> None:
+        self._push(self.now_us + delay_ms * 1000, action, arguments)
 
     def _push(self, when_us: int, action: Callable[..., object], arguments: tuple[object, ...]) -> None:
         self._count += 1

@@ -60,7 +60,7 @@ class DirectoryFaults:
             with self._client(), self._client():
                 self._outdate_copies(machine)
                 if self._await_redundancy(machine):
-                    with self._without_operator():
+                    with state.protected():
                         state.hits[kind] += faults[kind](machine)
             check()
             state.wait("not one primary", partial(wrong_primaries, state), _TIMEOUT_MS)
@@ -88,7 +88,7 @@ class DirectoryFaults:
         state, rng = self._state, self._random
         for _ in range(rng.choice((0, 0, 1, 2))):
             replicas = [each for each in state.shard_of(machine) if each.core.me.is_replica]
-            with self._without_operator():
+            with state.protected():
                 if replicas and rng.random() < 0.3:
                     replica = machine if machine in replicas else rng.choice(replicas)
                     state.note("ADMIN", "CLUSTER FAILOVER at", [replica])
@@ -118,13 +118,6 @@ class DirectoryFaults:
             is_over = True
             # An operation enters the history only when it ends.
             state.cluster.until(lambda: not process.alive, _TIMEOUT_MS)
-
-    @contextmanager
-    def _without_operator(self) -> Iterator[None]:
-        """Keeps the operator from forgetting and replacing the nodes that are down."""
-        self._state.is_protected = True
-        yield
-        self._state.is_protected = False
 
     def _delay(self) -> None:
         self._state.run_for(self._random.choice(_DELAYS_MS))

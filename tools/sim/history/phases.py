@@ -104,11 +104,8 @@ class Run(Preset[State, Result]):
     def _settle(self) -> None:
         """Waits until all nodes are well, and none is on probation. Raises NotRecovered."""
 
-    def _recover_from_outage(self) -> None:
-        self._recover()
-
     def _check_recovery(self) -> None:
-        self._recover_from_outage()
+        self._recover()
         self._check_data()
 
     def _start_clients(self, count: int, pause_s_max: float) -> None:
@@ -131,10 +128,9 @@ class Run(Preset[State, Result]):
 
     @contextmanager
     def _without_faults(self) -> Iterator[None]:
-        self._state.is_protected = True
-        self._faults.stop(RECOVERY_MS)
-        yield
-        self._state.is_protected = False
+        with self._state.protected():
+            self._faults.stop(RECOVERY_MS)
+            yield
 
     def _disturb(self) -> None:
         self._faults.start(self._duration_ms)

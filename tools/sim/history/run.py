@@ -107,9 +107,10 @@ class _RunByHand(Run[RunState, Outcome]):
         else:
             state.wait("needs fix", lambda: open_slots(state) or migrations.stray_keys(state), RECOVERY_MS)
 
-    def _recover_from_outage(self) -> None:
+    def _check_recovery(self) -> None:
         self._use_every_key("unreachable after the outage")
         self._state.wait("did not recover", self._unhealthy, RECOVERY_MS)
+        self._check_data()
 
     def _settle(self) -> None:
         state, timeout_ms = self._state, RECOVERY_MS + PROBATION_MAX_MS

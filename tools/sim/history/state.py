@@ -129,8 +129,7 @@ class RunState:
 
     def later(self, delay_ms: float, action: Callable[[], object]) -> None:
         """Schedules `action` to run after `delay_ms`."""
-        simulation = self.cluster.simulation
-        simulation.at(simulation.now_us + int(delay_ms * 1000), "history", "action", action)
+        self.cluster.simulation.after(int(delay_ms * 1000), "history", "action", action)
 
     def repeat(self, delay_ms: Callable[[], float], action: Callable[[], object]) -> None:
         """Runs `action` after each delay, until the faults end."""
@@ -164,6 +163,12 @@ class RunState:
         except Exception as error:
             self.failures.append(f"{category}: {error!r}")
             self.note("CHECK", traceback.format_exc())
+
+    @contextmanager
+    def protected(self) -> Iterator[None]:
+        self.is_protected = True
+        yield
+        self.is_protected = False
 
     def start_timeline(self) -> None:
         self.timeline, self.cluster.simulation.trace = [], []
@@ -247,8 +252,8 @@ class RunState:
 
     def shard_of(self, host: SimHost) -> list[Machine]:
         """Returns the running nodes of a node's shard, whatever their roles."""
-        ids: dict[SimHost, str] = {each: each.core.members.shard_id(each.core.me) for each in self.members()}
-        return [each for each in self.members() if ids[each] == ids.get(host)]
+        members = self.members()
+        return [each for each in members if host in members and each.shard_id == host.shard_id]
 
     def replicas_of(self, primary: SimHost) -> list[Machine]:
         """Returns the running replicas of a primary."""

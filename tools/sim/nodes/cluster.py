@@ -73,6 +73,10 @@ class SimHost:
         return self.core.me.node_id
 
     @property
+    def shard_id(self) -> str:
+        return self.core.members.shard_id(self.core.me)
+
+    @property
     def port(self) -> int:
         return int(self.settings.get("port", PORT))
 
@@ -233,8 +237,7 @@ class SimCluster:
         first = self.hosts[0]
         for other in self.hosts[1:]:
             first.call_ok("CLUSTER", "MEET", other.host, str(PORT))
-        node_count = len(self.hosts)
-        self.until(lambda: all(self._knows(host, node_count) for host in self.hosts), 60_000)
+        self.until(lambda: all(map(self._knows_all, self.hosts)), 60_000)
         share = 16384 // primaries
         for index, host in enumerate(self.hosts[:primaries]):
             last = 16383 if index == primaries - 1 else (index + 1) * share - 1
@@ -278,7 +281,5 @@ class SimCluster:
         """Returns whether the node on this simulated machine reports cluster_state:ok."""
         return host.node.core is not None and host.node.core.is_ok
 
-    @staticmethod
-    def _knows(host: SimHost, count: int) -> bool:
-        core = host.node.core
-        return core is not None and sum(not peer.handshake for peer in core.peers.values()) == count
+    def _knows_all(self, host: SimHost) -> bool:
+        return sum(not peer.handshake for peer in host.core.peers.values()) == len(self.hosts)

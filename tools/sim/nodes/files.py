@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 def _fallible(method: Callable[..., object], name: str = "") -> Any:
     """Wraps a method so that it first raises any error that is injected into the call of that name."""
 
-    def checked(files: SimFiles, *args: object, **options: object) -> object:
-        files._check(f"files.{name or method.__name__}")
+    def checked(files: SimFiles | SimAppendFile, *args: object, **options: object) -> object:
+        files._world.errors.check(name or f"files.{method.__name__}")
         return method(files, *args, **options)
 
     return checked
@@ -26,7 +26,7 @@ def _fallible(method: Callable[..., object], name: str = "") -> Any:
 
 class SimFiles(OsFiles):
     calls: SimFileCalls
-    read_range = _fallible(OsFiles.read_range, "read_parts")
+    read_range = _fallible(OsFiles.read_range, "files.read_parts")
     read = _fallible(OsFiles.read)
     size_bytes = _fallible(OsFiles.size_bytes)
     write_atomically = _fallible(OsFiles.write_atomically)
@@ -40,32 +40,27 @@ class SimFiles(OsFiles):
 
     def __init__(self, world: SimWorld) -> None:
         super().__init__(SimFileCalls(world, world.disk))
-        self._check = world.errors.check
+        self._world = world
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
-        self._check("files.read_parts")
+        self._world.errors.check("files.read_parts")
         for part in super().read_parts(name, part_bytes):
             yield part
-            self._check("files.read_parts")
+            self._world.errors.check("files.read_parts")
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        self._check("files.write_atomically" if durable else "files.replace")
+        self._world.errors.check("files.write_atomically" if durable else "files.replace")
         super().replace(name, data, durable=durable)
 
 
 class SimAppendFile(OsAppendFile):
+    write = _fallible(OsAppendFile.write, "file.write")
+    sync = _fallible(OsAppendFile.sync, "file.sync")
+
     def __init__(self, world: SimWorld, name: str, *, durable: bool) -> None:
         world.errors.check("open_append")
         super().__init__(world.files, world.in_background, name, durable=durable)
         self._world = world
-
-    def write(self, data: bytes | bytearray) -> None:
-        self._world.errors.check("file.write")
-        super().write(data)
-
-    def sync(self) -> None:
-        self._world.errors.check("file.sync")
-        super().sync()
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
         """Uses events instead of a thread. Most runs end during such an fsync, and a suspended greenlet would

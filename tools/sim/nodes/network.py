@@ -147,7 +147,7 @@ class Network:
                 owner.run(lambda: received(data, *source))
 
         what = f"datagram from {source[0]}:{source[1]} {len(data)} {zlib.crc32(data):08x}"
-        self.simulation.at(self.simulation.now_us + self.delay_us(), target[0], what, arrive)
+        self.simulation.after(self.delay_us(), target[0], what, arrive)
 
     def connect(
         self,
@@ -165,18 +165,14 @@ class Network:
         simulation = self.simulation
 
         def fail(reason: str, delay_us: int) -> None:
-            simulation.at(
-                simulation.now_us + delay_us,
-                owner.host,
-                f"connect to {target[0]}:{target[1]} failed",
-                lambda: owner.run(lambda: endpoint.closed(reason)),
-            )
+            report = partial(owner.run, lambda: endpoint.closed(reason))
+            simulation.after(delay_us, owner.host, f"connect to {target[0]}:{target[1]} failed", report)
 
         def arrive(left_us: int = timeout_ms * 1000) -> None:
             if self.is_stalled(source, target) and left_us > _SYN_RETRY_US:
                 # TCP sends the SYN again, so a connect with a long timeout succeeds when the cut heals.
                 retry = partial(arrive, left_us - _SYN_RETRY_US)
-                simulation.at(simulation.now_us + _SYN_RETRY_US, target[0], what, retry)
+                simulation.after(_SYN_RETRY_US, target[0], what, retry)
             elif self.is_stalled(source, target):
                 fail("Connection timed out", left_us)
             elif target not in self.streams or self.rejects(source[0], target[0]):
@@ -186,7 +182,7 @@ class Network:
                 join(self, (owner, source, endpoint), (listener, target, accept()), stall_ms)
 
         what = f"connect from {source[0]}:{source[1]} to port {target[1]}"
-        simulation.at(simulation.now_us + self.delay_us(), target[0], what, arrive)
+        simulation.after(self.delay_us(), target[0], what, arrive)
 
     def bind_stream(self, owner: SocketOwner, host: str, port: int, accept: Accept) -> Callable[[], None]:
         """Listens on a simulated TCP port, and returns a function that stops listening. Raises OSError if it
@@ -415,8 +411,7 @@ class SimLink:
         getattr(self._endpoint, "peer_closed", self.close)()
 
     def _later(self, what: str, action: Callable[[], None], delay_us: int = 0) -> None:
-        simulation = self._network.simulation
-        simulation.at(simulation.now_us + delay_us, self.owner.host, what, lambda: self.owner.run(action))
+        self._network.simulation.after(delay_us, self.owner.host, what, lambda: self.owner.run(action))
 
     def _end_later(self, reason: str) -> None:
         self._closing = True

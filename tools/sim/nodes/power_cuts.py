@@ -72,7 +72,7 @@ class Writer(SimEndpoint):
             if not self._missing:
                 self.acknowledged_ms += [self._simulation.now_ms] * self._numbers
                 delay_us = self._rng.choice((0, 200, 5000, 300_000))
-                self._simulation.at(self._simulation.now_us + delay_us, "writer", "write", self._write)
+                self._simulation.after(delay_us, "writer", "write", self._write)
 
     def _write(self) -> None:
         if self._link is None or self._ended:

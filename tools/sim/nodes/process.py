@@ -20,7 +20,7 @@ from greenlet import getcurrent, greenlet
 from starling.cluster.node.world import Link
 from starling.tools.admin.client import Address
 from starling.tools.sim.nodes.cluster import SimCluster
-from starling.tools.sim.nodes.network import SimLink
+from starling.tools.sim.nodes.network import SimEndpoint, SimLink
 
 _THREADS_TIMEOUT_S = 86_400
 
@@ -149,7 +149,7 @@ class SimProcess:
         return [result.result(timeout=0) for _, result in calls]
 
 
-class SimSocket:
+class SimSocket(SimEndpoint):
     """A stand-in for a blocking `socket.socket`, through which the admin client uses the simulated network.
 
     The network reports events to it by calling connected(), received() and closed().
@@ -162,13 +162,11 @@ class SimSocket:
         self._process = process
         self._address = address
         self._timeout_s = timeout
-        self._link: Link | None = None
         self._data = b""
-        self._is_closed = False
         if not process.alive:
             raise Killed
         process.network.connect(process, address, self, int(timeout * 1000))
-        if not process.wait(lambda: self._link is not None or self._is_closed, timeout) or self._link is None:
+        if not process.wait(lambda: self._link is not None or self._ended, timeout) or self._link is None:
             self.close()
             raise ConnectionRefusedError("no connection")
 
@@ -194,7 +192,7 @@ class SimSocket:
         self._link.end()
 
     def recv(self, _size: int) -> bytes:
-        if not self._process.wait(lambda: bool(self._data) or self._is_closed, self._timeout_s):
+        if not self._process.wait(lambda: bool(self._data) or self._ended, self._timeout_s):
             raise TimeoutError
         data, self._data = self._data, b""
         if self._process.after_receive is not None:
@@ -202,13 +200,12 @@ class SimSocket:
         return data
 
     def close(self) -> None:
-        self._is_closed = True
-        if self._link is not None:
-            self._link.close()
+        self._ended = True
+        super().close()
 
     def connected(self, link: Link) -> None:
         self._link = link
-        if self._is_closed:
+        if self._ended:
             link.close()
         self._process.wake()
 
@@ -217,7 +214,7 @@ class SimSocket:
         self._process.wake()
 
     def closed(self, _reason: str) -> None:
-        self._is_closed = True
+        self._ended = True
         self._process.wake()
 
 

@@ -328,7 +328,7 @@ class SimWorld:
 
         self.is_blocked = True
         while self.alive and (self.is_paused or is_waiting()):
-            simulation.at(simulation.now_us + _DISK_US, self.host, "disk", wake)
+            simulation.after(_DISK_US, self.host, "disk", wake)
             callback.parent.switch()
         self.is_blocked = False
         if not self.alive:
@@ -349,7 +349,7 @@ class SimWorld:
             else:
                 self._step(thread)
 
-        thread.next_step = self.simulation.at(self.simulation.now_us + delay_us, self.host, "thread", step)
+        thread.next_step = self.simulation.after(delay_us, self.host, "thread", step)
 
     def _wait_for(self, thread: _Thread, timeout_ms: int | None) -> None:
         end_ms = math.inf if timeout_ms is None else self.now_ms() + timeout_ms
@@ -372,7 +372,7 @@ class SimWorld:
                 end()
         else:
             again = partial(self.after_sync, end, waited_us + _DISK_US)
-            self.simulation.at(self.simulation.now_us + _DISK_US, self.host, "fsync", again)
+            self.simulation.after(_DISK_US, self.host, "fsync", again)
 
     def _write_in_child(self, name: str, data: bytes) -> None:
         """Writes a file without blocking the node: the child has already waited for the disk."""
@@ -389,7 +389,7 @@ class SimWorld:
             event = self.simulation.current  # It can still be cancelled while the process is paused.
             self.run(lambda: None if event.cancelled else action())
 
-        return self.simulation.at(self.simulation.now_us + delay_us, self.host, what, due)
+        return self.simulation.after(delay_us, self.host, what, due)
 
     def _end(self, exit_code: int) -> None:
         if not self.alive:
@@ -588,7 +588,7 @@ class SimWorld:
 
     def stall(self, duration_us: int) -> None:
         self.pause()
-        self.simulation.at(self.simulation.now_us + duration_us, self.host, "awake", self.resume)
+        self.simulation.after(duration_us, self.host, "awake", self.resume)
 
     def usage(self) -> Usage:
         self.errors.check("usage")

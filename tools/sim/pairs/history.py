@@ -37,7 +37,6 @@ class History(Preset[RunState, TimedOutcome]):
         self._is_on = is_on
         settings = plan.settings | {"cluster_sick_failover": "yes" if is_on else "no"}
         self._cluster = Fleet(plan.seed, **settings | _AT_START)
-        self._simulation = self._cluster.simulation
         self._state = RunState(
             self._cluster, frozenset(), list(SLOTS), Setup(Shape(plan.shards, plan.replicas))
         )
@@ -60,7 +59,7 @@ class History(Preset[RunState, TimedOutcome]):
         self._wait(self._unsettled)
         self._shards = [ShardClients(state, plan, host) for host in state.primaries()]
         self._wait(lambda: "" if all(each.create_keys() for each in self._shards) else "no first write")
-        self._simulation.run_for(1000)
+        self._cluster.simulation.run_for(1000)
         for host in cluster.hosts:
             self._configure(host)
 
@@ -136,7 +135,7 @@ class History(Preset[RunState, TimedOutcome]):
             self._run_for(2 * self._plan.timeout_ms)
             self._wait(lambda: self._end_script() or self._unsettled())
         self._wait(self._unsettled)
-        settled_ms = self._simulation.now_ms
+        settled_ms = state.now_ms
         self._wait(lambda: "no service" * any(not it.is_served_since(settled_ms) for it in self._shards))
         readers = [shard.read_list() for shard in self._shards]
         self._wait(lambda: "no final read" * any(each.alive for each in readers) or differing_copy(state))
@@ -171,7 +170,7 @@ class History(Preset[RunState, TimedOutcome]):
         """Watches the nodes meanwhile, and restarts those that have exited once their disk works."""
         state = self._state
         for _ in range(0, duration_ms, POLL_MS):
-            self._simulation.run_for(POLL_MS)
+            self._cluster.simulation.run_for(POLL_MS)
             for host in self._cluster.hosts:
                 if health := host.node.server.health:
                     state.hits[health.label] = 1
