@@ -108,6 +108,7 @@ def test_figures_prints_goals_and_writes_a_plot_per_measurement(tmp_path: Path) 
 SCRIPT = str(next((Path(__file__).parents[2] / "scenarios").glob("*.txt")))
 WRONG = {
     "--scenario nonesuch": "no such scenario",
+    "autopilot --search --unsharded": "needs a sharded cluster",
     "--scenario shards --nodes 2": "3 primaries",
     "--scenario shards --nodes 3 --primaries 3": "a replica for each",
     "--primaries 10 --nodes 3": "10 of 3 nodes",

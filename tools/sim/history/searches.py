@@ -31,6 +31,7 @@ _REQUESTS = {
 }
 """The second field of an index has a unique name, which shows whose FT.CREATE has won."""
 _QUERIES = ("FT.SEARCH docs * LIMIT 0 99", "FT.AGGREGATE docs * LOAD 2 @__key @v")
+_FAILOVER_S = 4
 _NO_EFFECT = re.compile(r"(Index|Alias) already exists|Unknown [Ii]ndex name$|Alias does not exist")
 
 
@@ -120,7 +121,7 @@ class SearchClient(HistoryClient):
     def _call(self, address: Address, request: str, may_miss: bool = False) -> Any:
         """Returns the reply or error. With `may_miss`, None means that a name is taken or unknown."""
         try:
-            return self._connections[address].call(*request.split())
+            return self._connections[address].call(*request.split(), timeout_s=_FAILOVER_S)
         except AdminError as error:
             if isinstance(error, ServerError) and not is_refused(error):
                 if may_miss and _NO_EFFECT.match(error.reply):
