@@ -477,9 +477,7 @@ def _show_outcome(outcome: HistoryOutcome | Pair, variant: str = "") -> None:
 
 def _show_broken(broken: SeedFailure) -> None:
     out.rule(f"seed {broken.seed}")
-    say(broken.reason)
-    say("")
-    for line in (*broken.script, "----", *broken.log[-40:]):
+    for line in (broken.reason, "", *broken.script, "----", *broken.log[-40:]):
         say(line)
 
 

@@ -245,12 +245,11 @@ def try_seed(seed: int, *, shortest: bool = True) -> SeedFailure | None:
     found = run_checked(plan.script())
     if found is None:
         return None
-    faults = plan.faults
     if shortest:
-        faults = _shrink(plan, faults, _kind(found[0]))
-        found = run_checked([*plan.setup, *faults, *plan.repair]) or found
+        plan.faults = _shrink(plan, plan.faults, _kind(found[0]))
+        found = run_checked(plan.script()) or found
     reason, log = found
-    return SeedFailure(seed, reason, (*plan.setup, *faults, *plan.repair), tuple(log))
+    return SeedFailure(seed, reason, tuple(plan.script()), tuple(log))
 
 
 def _kind(reason: str) -> list[str]:

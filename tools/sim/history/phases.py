@@ -76,7 +76,7 @@ class Run(Preset[State, Result]):
             self._state.add_other_cluster(self._random.choice(("", "other")))
         self._found()
         self._directories.start()
-        self._searches = start_searches(self._state) if SEARCH in self._state.kinds else []
+        self._searches = start_searches(self._state, self._duration_ms) if SEARCH in self._state.kinds else []
 
     def _check(self) -> None:
         state = self._state

@@ -32,12 +32,14 @@ _REQUESTS = {
 """The second field of an index has a unique name, which shows whose FT.CREATE has won."""
 _QUERIES = ("FT.SEARCH docs * LIMIT 0 99", "FT.AGGREGATE docs * LOAD 2 @__key @v")
 _FAILOVER_S = 4
+_AFTER_MS = 2000
 _NO_EFFECT = re.compile(r"(Index|Alias) already exists|Unknown [Ii]ndex name$|Alias does not exist")
 
 
 class SearchClient(HistoryClient):
-    def __init__(self, state: RunState) -> None:
+    def __init__(self, state: RunState, ends_ms: int = 0) -> None:
         super().__init__(state)
+        self.is_over = lambda: state.is_over and state.now_ms > ends_ms
         self._keys = [f"{tag_of(slot)}register:doc{each}" for slot in state.slots for each in range(3)]
 
     def write_documents(self, process: SimProcess) -> None:
@@ -138,9 +140,10 @@ class SearchClient(HistoryClient):
         ]
 
 
-def start_searches(state: RunState) -> list[SimProcess]:
+def start_searches(state: RunState, faults_ms: int) -> list[SimProcess]:
+    """The clients outlast the faults, because the autopilot often moves slots only afterwards."""
     roles = SearchClient.write_documents, *[SearchClient.change_indexes, SearchClient.search] * 2
-    return [state.spawn(role, SearchClient(state)) for role in roles]
+    return [state.spawn(role, SearchClient(state, state.now_ms + faults_ms + _AFTER_MS)) for role in roles]
 
 
 def check_searches(state: RunState, clients: list[SimProcess], timeout_ms: int) -> None:

@@ -413,8 +413,7 @@ class SimWorld:
     def now_ms(self) -> int:
         return self.simulation.now_ms
 
-    def unix_ms(self) -> int:
-        return self.simulation.now_ms
+    unix_ms = now_ms
 
     def unix_us(self) -> int:
         return self.simulation.now_us
