@@ -49,7 +49,7 @@ class _Connection(Client):
 class PlainClient(HistoryClient):
     """Never resends a request. A redirect fails the run, as does any error that no outage explains."""
 
-    def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
+    def send_pipelines(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
         rng, connection = self._random, None
         while not self._state.is_over:
             connection = connection or _Connection((self._any_address()[0], _PORT), timeout_s=_REPLY_S)

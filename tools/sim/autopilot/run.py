@@ -33,7 +33,7 @@ _SLOTS = (0, 5460, 5462, 10921, 10923, 16383)
 """The slots of the clients' keys. They lie at the ends of three shards' ranges, which move first."""
 _RESTARTED_NODES = 4
 _PLAIN_CLIENTS: tuple[Callable[[PlainClient, SimProcess], None], ...] = (
-    *[PlainClient.work] * 3,
+    *[PlainClient.send_pipelines] * 3,
     PlainClient.time_out_on_paused_nodes,
 )
 

@@ -86,7 +86,7 @@ class HistoryClient(RecordingClient):
     def __init__(self, state: RunState, number: int | None = None) -> None:
         super().__init__()
         self.error = ""
-        self.is_over = lambda: state.is_over
+        self.is_over: Callable[[], bool] = lambda: state.is_over
         self._number = number = next(state.client_numbers) if number is None else number
         self._state = state
         self._operations = state.operations

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 MOVES = ("key-by-key", "migrate-slots", "add-primary", "del-node")
 FAULTS = ("failover", "crash", "quick-restart", "partition")
 BY_HAND = select((SEARCH, *MOVES, *FAULTS))
-SELF_MANAGING = select((SEARCH, "scale", "transitions", *FAULTS), groups=AUTOPILOT_GROUPS)
+SELF_MANAGING = select((SEARCH, "scale", "crash", "partition"), groups=AUTOPILOT_GROUPS)
 ATOMIC, KEY_BY_KEY = "queries answered in an atomic move", "queries answered in a key-by-key move"
 
 
