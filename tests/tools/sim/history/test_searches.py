@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 from typer.testing import CliRunner
 
+from starling.cluster.commands.search.shards import changes
 from starling.cluster.commands.search.shards.fan_out import Coverage
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, SEARCH, select
@@ -65,3 +66,14 @@ def test_a_fault_in_the_coverage_is_found(monkeypatch, fault, reason):
     kinds = select((SEARCH, "cli-reshard"))
     outcomes = (try_history(seed, kinds=kinds, duration_ms=2000) for seed in known_first(range(1, 30)))
     assert any(reason in each.reason for each in outcomes)
+
+
+def test_an_index_that_outlives_its_drop_is_found(monkeypatch):
+    apply = changes._apply
+    monkeypatch.setattr(
+        changes, "_apply", lambda ctx, *args: b"FT.DROPINDEX" in ctx.argv or apply(ctx, *args)
+    )
+    outcomes = (
+        try_history(seed, kinds=select([SEARCH]), duration_ms=1) for seed in known_first(range(1, 30))
+    )
+    assert any("other" in each.wrong for each in outcomes)
