@@ -28,12 +28,13 @@ def stamp_change(server: Server, change_id: bytes = b"") -> list[bytes]:
     assert server.core is not None
     search = server.search
     search.set_stamp(search.stamp.next(server.core.me.config_epoch, server.clock.now_ms, change_id))
+    server.dirty += 1
     return _to_propagate(server)
 
 
 def _to_propagate(server: Server) -> list[bytes]:
+    """It counts no change, or a restarted primary would no longer yield to a replica with more data."""
     record_feature(server, Capability.SEARCH.value)
-    server.dirty += 1
     return [DEFINE, server.search.definitions().encoded]
 
 

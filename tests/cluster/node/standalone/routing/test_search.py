@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.simulated import config_set, crash_all, is_error, start_all
+from tests.cluster.node.simulated import config_set, crash_all, is_error, restart, start_all
 from tests.support.search_shards import CREATE, TAGGED_SLOT, Shards, names
 
 pytestmark = pytest.mark.slow
@@ -151,4 +151,16 @@ def test_transactions_scripts_and_the_internal_command_are_refused():
     assert b"transaction or script" in client.call("EXEC")[0]
     assert b"transaction or script" in client.call("EVAL", "return redis.call('FT.DROPINDEX', 'idx')", "0")
     assert is_error(client.call("FT._DEFINE", ""), b"ERR")
+    shards.check()
+
+
+def test_an_offer_does_not_keep_an_emptied_primary_from_yielding_to_its_late_replica():
+    shards = Shards(6)
+    primary, replica = shards.hosts[1], shards.hosts[4]
+    shards.run(500)
+    shards.isolate(replica)
+    restart(primary)
+    shards.until(lambda: names(primary), 10_000)
+    shards.network.heal()
+    shards.until(lambda: replica.core.me.owned and shards.agree(), 20_000)
     shards.check()
