@@ -32,6 +32,8 @@ class FrameKind(IntEnum):
     """The target is to write what it has to disk. Only one with the SAVED_IMPORTS capability gets this."""
     EARLY_WRITES = 10
     """A COMMANDS frame that belongs right after SNAPSHOT_END. Only a target that offers a buffer gets it."""
+    INDEXES = 11
+    """The payload has the definitions of the search indexes. It needs the SEARCH capability."""
 
 
 class Frame(NamedTuple):

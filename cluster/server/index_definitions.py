@@ -46,29 +46,45 @@ def drop_after_flush(server: Server) -> None:
     elif server.search and is_first_shard(server):
         server.search.adopt(Definitions([], server.search.stamp))
         server.runner.propagate(0, stamp_change(server))
+    elif server.core is not None and not (
+        server.core.me.owned or server.replication.primary or server.loading
+    ):
+        forget_definitions(server)
 
 
 def forget_definitions(server: Server) -> None:
-    """Called when a primary leaves its cluster, so that it brings no index into the next one."""
+    """For a primary without slots, so that it brings no index into its next cluster."""
     if server.search.definitions().encoded:
         server.search.clear()
         server.runner.propagate(0, _to_propagate(server))
 
 
-def consider_offer(server: Server, encoded: bytes) -> Reply:
+def is_wanted(server: Server, offered: Definitions) -> bool:
     """A node without slots takes even an older version, because its own may be from another cluster."""
-    core, offered, own = server.core, Definitions.decode(encoded), server.search.definitions()
+    assert server.core is not None
+    own = server.search.definitions().version
+    return offered.version > own if server.core.me.owned else offered.version != own
+
+
+def consider_offer(server: Server, encoded: bytes) -> Reply:
+    core, offered = server.core, Definitions.decode(encoded)
     assert core is not None
     if core.me.is_replica or server.replication.primary is not None or server.loading:
         return _NOT_NOW
-    if offered.version == own.version or (offered.version < own.version and core.me.owned):
+    if not is_wanted(server, offered):
         return OK
     is_held = server.scripting.is_suspended or server.paused(writes=True) or server.replication.offset_frozen
     is_unready = core.local_copy.is_comparing_data or (server.lacks_in_sync_replicas and core.me.owned)
     if is_held or is_unready or not core.is_ok:
         return _NOT_NOW
+    return adopt(server, offered)
+
+
+def adopt(server: Server, offered: Definitions) -> Reply:
     if any(each.lacking & Capability.SEARCH for each in server.primary_side.replicas):
         return ErrorReply(b"ERR A replica runs a release without Search. Upgrade or remove it")
+    if dropped := server.search.indexes.keys() - offered.indexes.keys():
+        server.host.log("notice", f"Dropping {len(dropped)} search indexes that the cluster no longer has")
     try:
         server.search.adopt(offered)
     finally:

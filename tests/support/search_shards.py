@@ -27,7 +27,7 @@ class Shards(Cluster):
 
     def join(self):
         new = self.add_host()
-        new.call("CLUSTER", "MEET", self.hosts[1].host, str(PORT))
+        new.call("CLUSTER", "MEET", self.hosts[-2].host, str(PORT))
         self.until(lambda: self.agree() and self.is_ok(new), 10_000)
         return new
 

@@ -204,6 +204,7 @@ class ExportJob(Job):
         for frame in self._child_output.feed(data):
             if frame.kind is FrameKind.SIZE:
                 self.task.memory_bytes = int(frame.payload)
+                self._queue_indexes()
             elif frame.kind is FrameKind.SNAPSHOT_END:
                 self._queue_libraries()
             self._queue(frame)
@@ -230,6 +231,15 @@ class ExportJob(Job):
         for library in self._server.scripting.libraries.by_name.values():
             if library.functions:
                 self._queue(Frame(FrameKind.LIBRARY, library.code))
+
+    def _queue_indexes(self) -> None:
+        """Sent first, to index keys as they arrive, and last, because no other shard may be left."""
+        target, encoded = (
+            self._core.members.get(self.task.target_id),
+            self._server.search.definitions().encoded,
+        )
+        if encoded and target is not None and target.supports(Capability.SEARCH):
+            self._queue(Frame(FrameKind.INDEXES, encoded))
 
     def libraries_changed(self) -> None:
         """Sends the function libraries again. The target skips those that it has."""
@@ -397,6 +407,7 @@ class ExportJob(Job):
     def _hand_over(self) -> None:
         self._execute(HoldSlots(self.task.id, self._options.cluster_slot_migration_write_pause_timeout))
         self._enter(TaskState.HANDOFF)
+        self._queue_indexes()
         self._send_all(FrameKind.STREAM_END)
 
     def _send_all(self, last: FrameKind) -> None:

@@ -213,6 +213,8 @@ class ImportJob(Job):
                 self._writer.flush_libraries()
             case FrameKind.LIBRARY:
                 self._writer.load_library(frame.payload)
+            case FrameKind.INDEXES:
+                self._writer.adopt_indexes(frame.payload)
             case FrameKind.SNAPSHOT_END:
                 while self._early_writes:
                     self._frames.appendleft(Frame(FrameKind.COMMANDS, self._early_writes.pop().payload))

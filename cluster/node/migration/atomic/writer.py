@@ -6,11 +6,14 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.atomic.handshake import parse_reason
 from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import adopt, is_wanted
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
+from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import Limits, ProtocolError, RequestReader
 from starling.protocol.resp.types import ErrorReply
+from starling.protocol.search_definitions import Definitions
 
 _NO_LIMITS = Limits(1 << 62, 1 << 62)
 """The source has accepted these values, and a frame is complete before it is parsed."""
@@ -59,6 +62,15 @@ class ImportWriter:
     def flush_libraries(self) -> None:
         if self._server.scripting.libraries.codes():
             self.apply(encode_command([b"FUNCTION", b"FLUSH"]))
+
+    def adopt_indexes(self, encoded: bytes) -> None:
+        try:
+            offered = Definitions.decode(encoded)
+            reply = adopt(self._server, offered) if is_wanted(self._server, offered) else None
+        except (ValueError, CommandError) as error:
+            raise CommandRefused(f"The source sent invalid search indexes: {error}") from None
+        if type(reply) is ErrorReply and offered.indexes:
+            raise CommandRefused(f"The target cannot store the search indexes: {parse_reason(reply)}")
 
     def _propagate(self, data: bytes) -> None:
         try:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import config_set, crash_all, is_error, restart, start_all
@@ -130,6 +131,8 @@ def test_a_member_without_the_password_finds_nothing():
         client = shards.client(host.host)
         client.call("AUTH", password)
         assert is_error(client.call(*QUERY), b"NOPERM") == (host is stranger)
+    shards.run(3000)
+    assert not names(stranger)
 
 
 def test_streams_carry_nothing_else_without_standalone_port():
@@ -163,4 +166,13 @@ def test_an_offer_does_not_keep_an_emptied_primary_from_yielding_to_its_late_rep
     shards.until(lambda: names(primary), 10_000)
     shards.network.heal()
     shards.until(lambda: replica.core.me.owned and shards.agree(), 20_000)
+    shards.check()
+
+
+def test_the_only_shard_hands_its_indexes_over_with_its_slots(monkeypatch):
+    monkeypatch.setattr(IndexOffers, "tick", lambda _: None)
+    shards = Shards(1, 1)
+    source, target = shards.hosts[0], shards.join()
+    target.call("CLUSTER", "MIGRATION", "IMPORT", "0", "16383")
+    shards.until(lambda: source.core.me.is_replica, 10_000)
     shards.check()
