@@ -16,10 +16,12 @@ from starling.cluster.server.index_definitions import is_first_shard, stamp_chan
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply
+from starling.protocol.search_definitions import Definitions
 
 _FIRST_SLOT: Final = 1 << 0
 _CHECK, _DELETE, _APPLY = b"check", b"delete", b"apply"
-_UNCERTAIN: Final = b" (the change may still take effect)"
+_UNCERTAIN: Final = b"ERR The change may still take effect: "
+"""Clients take codes such as MASTERDOWN to mean that nothing has changed."""
 
 
 def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool = False) -> Reply:
@@ -45,25 +47,38 @@ def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool
 
 def _change(change_id: bytes, deletes: bool, shards: FanOut) -> Calls[Reply]:
     """The first shard's config epoch shows whether another node has had slot 0 between two steps."""
-    may_have_begun = False
+    has_begun = is_made = False
+    target = b""
     try:
         epoch = yield from _first_epoch(shards)
         while True:
             yield from shards.spread(_CHECK)
-            may_have_begun = True
+            has_begun = True
             if deletes:
-                yield from shards.spread(_DELETE)
-            (part,) = yield from shards.spread(b" ".join((_APPLY, epoch, change_id)), _FIRST_SLOT)
-            made = shards.definitions.stamp
+                target = target or _fingerprint(shards.definitions, shards.resolve_alias())
+                yield from shards.spread(b" ".join((_DELETE, target)))
+            (part,) = yield from shards.spread(b" ".join((_APPLY, target, epoch, change_id)), _FIRST_SLOT)
+            made, is_made = shards.definitions.stamp, True
             yield from shards.spread()
             epoch = yield from _first_epoch(shards)
             stamp = shards.definitions.stamp
             if part.chunks and (stamp.term == made.term or change_id in stamp.change_ids):
                 return OK
+            is_made = False
     except CommandError as error:
-        if may_have_begun and error.reply.startswith(b"MASTERDOWN"):
-            raise CommandError(error.reply + _UNCERTAIN) from None
+        if is_made or (has_begun and error.reply.startswith(b"MASTERDOWN")):
+            raise CommandError(_UNCERTAIN + error.reply) from None
         raise
+
+
+def _fingerprint(definitions: Definitions, name: bytes) -> bytes:
+    return Definitions(definitions.of_index(name)[:1]).version
+
+
+def _check_target(ctx: Context, target: bytes) -> None:
+    """DD must not delete the documents of a later index with the same name."""
+    if target and target != _fingerprint(ctx.server.search.definitions(), ctx.argv[1]):
+        raise CommandError("Unknown Index name")
 
 
 def _first_epoch(shards: FanOut) -> Calls[bytes]:
@@ -77,14 +92,16 @@ def _answer(ctx: Context, share: Share, apply: Callable[[], Reply], deletes: boo
     index, epoch = server.search.find(ctx.argv[1]), b"%d" % server.core.me.config_epoch
     task, *args = share.question.task.split(b" ")
     if task == _APPLY:
-        if args[0] != epoch:
+        if args[1] != epoch:
             return share.reply()
-        if args[1] not in server.search.stamp.change_ids:
-            _apply(ctx, apply, args[1])
+        if args[2] not in server.search.stamp.change_ids:
+            _check_target(ctx, args[0])
+            _apply(ctx, apply, args[2])
             share.definitions = server.search.definitions()
     elif task and index is not None:
         check_access(ctx, index.schema, deletes=deletes)
         if task == _DELETE:
+            _check_target(ctx, args[0])
             return delete_in_steps(ctx, index, list, partial(_deleted, share))
     return share.reply([epoch])
 

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 _TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
 _LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
 """The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
+_NOT_SERVED: Final = b"CLUSTERDOWN they have no serving owner, or a move is half open. See `starling status`"
 _BRIEF_WAIT_MS: Final = 1000
 _GRACE_MS: Final = 250
 """Lets a shard report its own timeout, before it counts as silent."""
@@ -113,6 +114,12 @@ class FanOut:
         """Runs the request on the owners of `slots`, once each has `definitions` or later ones."""
         floor = self.definitions.version
         return self._cover(task, slots, lambda each: each.version >= floor)
+
+    def resolve_alias(self) -> bytes:
+        """Makes later requests name the index itself, since its alias may move meanwhile."""
+        for request in self.definitions.of_index(self._argv[1])[:1]:
+            self._argv = [self._argv[0], request[1], *self._argv[2:]]
+        return self._argv[1]
 
     def schema(self, name: bytes | None = None) -> Schema:
         """Returns an index of `definitions`, by default that of the request. This node may still lack it."""
@@ -242,5 +249,5 @@ class FanOut:
         text = slotset.ranges_text(ranges[:_RANGES_SHOWN], ", ", is_short=True)
         text += " and others" if len(ranges) > _RANGES_SHOWN else ""
         causes = [*(self._obstacles.get(peer.node_id) for peer in down), *self._obstacles.values()]
-        reason = next(filter(None, causes), b" no primary serves them").partition(b" ")[2]
+        reason = next(filter(None, causes), _NOT_SERVED).partition(b" ")[2]
         return b"MASTERDOWN No shard answered for slots %b: %b" % (text.encode(), reason)

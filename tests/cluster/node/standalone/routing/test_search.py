@@ -176,3 +176,31 @@ def test_the_only_shard_hands_its_indexes_over_with_its_slots(monkeypatch):
     target.call("CLUSTER", "MIGRATION", "IMPORT", "0", "16383")
     shards.until(lambda: source.core.me.is_replica, 10_000)
     shards.check()
+
+
+def test_dd_deletes_one_index_although_its_alias_moves():
+    shards = Shards()
+    for number in range(20):
+        shards.ask("HSET", f"v2:{number}", "n", "1")
+    shards.ask("FT.CREATE", "v2", "PREFIX", "1", "v2:", "SCHEMA", "n", "NUMERIC")
+    shards.ask("FT.ALIASADD", "live", "idx")
+    dropping, moving = (shards.client(host.host) for host in shards.hosts[1:])
+    assert dropping.call(*QUERY) == moving.call(*QUERY)
+    dropping.send("FT.DROPINDEX", "live", "DD")
+    moving.send("FT.ALIASUPDATE", "live", "v2")
+    assert dropping.reply() == moving.reply() == b"OK"
+    left = sorted(key[:3] for host in shards.hosts for key in host.call("KEYS", "*"))
+    assert (names(shards.hosts[0]), left) == ([b"v2"], [b"v2:"] * 20)
+
+
+def test_a_change_that_fails_midway_says_so_and_then_spreads():
+    shards = Shards(standalone_wait_ms="500")
+    first, entry, last = shards.hosts
+    client = shards.client(entry.host)
+    client.send("FT.DROPINDEX", "idx")
+    while names(first):
+        shards.run(1)
+    shards.isolate(last)
+    assert is_error(client.reply(), b"ERR The change may still take effect: MASTERDOWN")
+    shards.network.heal()
+    shards.until(lambda: not names(last), 10_000)
