@@ -86,6 +86,7 @@ class _Aggregation:
         parts = yield from shards.gather()
         from starling.cluster.search.aggregation.sharded import MergingPipeline
 
+        shards.release()  # The budget counts the rows from here on.
         schema = shards.schema()
         is_dropped = _watch_drop(self._search, shards.definitions, schema.name)
         with closing(Budget(self._search.replies)) as budget:

@@ -12,4 +12,4 @@ cdef class FanOut:
     cdef long long _deadline_ms, _stuck_ms, _lasting_ms, _held_bytes
 
     cdef _hold(self, size_bytes)
-    cdef _release(self)
+    cpdef release(self)

@@ -97,7 +97,7 @@ class FanOut:
             return reply
         finally:
             steps.close()
-            self._release()
+            self.release()
 
     def gather(self, task: bytes | Callable[[str], bytes] = b"") -> Calls[list[Part]]:
         """Runs the request on each document once, under one definition of its index. Raises a shard's error.
@@ -130,7 +130,7 @@ class FanOut:
         self, task: bytes | Callable[[str], bytes], slots: int, aspect: Callable[[Definitions], object]
     ) -> Calls[list[Part]]:
         """An answer counts only if the `aspect` of its definitions is that of the newest ones."""
-        self._release()
+        self.release()
         coverage, self._stuck_ms, rounds = Coverage(slots), 0, 0
         while True:
             expected, left = aspect(self.definitions), coverage.left
@@ -217,11 +217,11 @@ class FanOut:
 
     def _hold(self, size_bytes: int) -> None:
         total_bytes = self._held_bytes + size_bytes
-        self._release()
+        self.release()
         self._ctx.server.search.replies.hold(total_bytes)
         self._held_bytes = total_bytes
 
-    def _release(self) -> None:
+    def release(self) -> None:
         self._ctx.server.search.replies.release(self._held_bytes)
         self._held_bytes = 0
 
