@@ -358,8 +358,6 @@ def check_min_replicas(server: Server, request: Request) -> Reply:
 
 def check_read_only_replica(server: Server, request: Request) -> Reply:
     """Rejects writes on a read-only replica, and on a primary that is the target of an unfinished import."""
-    if server.is_sharded and request.entry.spec.group == "search" and request.session.origin.stream is None:
-        return PASS  # This node only passes the request on to the shards.
     if server.replication.primary is not None:
         return READ_ONLY if server.options.replica_read_only and request.any("write") else PASS
     if not server.import_stage.name or request.entry.name.startswith("cluster|import"):

@@ -202,3 +202,6 @@ ENTRY_CHECKS: Final[tuple[Check, ...]] = (
     _check_routable,
 )
 """The entry node's role and data do not matter, or its LOADING would refuse another node's request."""
+
+FAN_OUT_CHECKS: Final[tuple[Check, ...]] = (*ENTRY_CHECKS[:-1], checks.check_replica_access)
+"""The same holds for a search of all shards on a node's own port."""

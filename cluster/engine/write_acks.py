@@ -74,6 +74,11 @@ def is_unused(server: Server) -> bool:
     return not (core.importing or server.primary_side.replicas)
 
 
+def is_fanned_out(server: Server, session: Session, spec: CommandSpec) -> bool:
+    """Returns whether this node only passes a request on to the shards, which apply their own rules."""
+    return server.is_sharded and spec.group == "search" and session.origin.stream is None
+
+
 class WaitingConnection(Connection):
     """A client connection whose replies wait until the replicas have the writes that they depend on."""
 
@@ -180,7 +185,7 @@ class WriteAcks:
             redirects = reply.startswith(b"ASK ")
             if not redirects:
                 return None
-        elif spec is None or reply is QUEUED:
+        elif spec is None or reply is QUEUED or is_fanned_out(self._server, session, spec):
             return None
         else:
             redirects = type(reply) is not ErrorReply and self._lists_migrating_slot(spec, argv)

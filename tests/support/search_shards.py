@@ -23,7 +23,7 @@ class Shards(Cluster):
         """Asserts that each node finds each document once."""
         for host in hosts or self.alive():
             reply = host.call("FT.SEARCH", index, "*", "NOCONTENT", "SORTBY", "tag", "LIMIT", "0", "10000")
-            assert reply == [len(self.keys), *map(str.encode, self.keys)]
+            assert reply == [len(self.keys), *map(str.encode, self.keys)], reply
 
     def join(self):
         new = self.add_host()

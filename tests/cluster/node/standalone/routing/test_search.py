@@ -204,3 +204,17 @@ def test_a_change_that_fails_midway_says_so_and_then_spreads():
     assert is_error(client.reply(), b"ERR The change may still take effect: MASTERDOWN")
     shards.network.heal()
     shards.until(lambda: not names(last), 10_000)
+
+
+def test_the_entry_node_adds_no_write_acks_of_its_own():
+    shards = Shards(6, cluster_write_acks="1")
+    entry = shards.hosts[1]
+    session = entry.node.server.sessions[shards.client(entry.host).call("CLIENT", "ID")]
+    shards.isolate(shards.hosts[4])
+    shards.send(entry.host, "SET", "c", "unacknowledged")
+    shards.run(50)
+    for name, waits in ((b"KEYS", True), (b"FT.DROPINDEX", False)):
+        need = entry.node.write_acks.requirement_for(
+            session, [name, b"idx"], b"OK", session.write_offset, entry.world.now_ms()
+        )
+        assert (need is not None) == waits
