@@ -16,7 +16,8 @@ class NodeCall:
     reply: Sequence[bytes] = ()
     """The pieces of the encoded reply."""
     obstacle: bytes = b""
-    """Says why there is no reply. The request may have run all the same."""
+    """Says why there is no reply."""
+    may_have_run: bool = False
 
 
 class NodeCalls(NamedTuple):

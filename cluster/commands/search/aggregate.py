@@ -14,6 +14,7 @@ from starling.cluster.commands.search.access import (
     run_steps,
     search_command,
 )
+from starling.cluster.commands.search.shards.cursors import forward_cursor
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
 from starling.cluster.commands.search.slices import Calls
@@ -105,7 +106,8 @@ class _Aggregation:
         if request.cursor_count is None:
             return reply
         cursor = Cursor(schema, is_dropped, result, count, request.max_idle_ms, ctx.clock.monotonic_ms())
-        return [reply, self._search.cursors.add(cursor, self._rng) if result.rows else 0]
+        node_id = "" if ctx.server.core is None else ctx.server.core.me.node_id
+        return [reply, self._search.cursors.add(cursor, self._rng, node_id) if result.rows else 0]
 
 
 def _watch_drop(search: Catalog, used: Definitions, name: bytes) -> Callable[[], bool]:
@@ -140,7 +142,10 @@ def ft_cursor_read(ctx: Context, _name: bytes, text: bytes, *args: bytes) -> Rep
     count = parse_integer(args[1]) if args else 0
     if count is None or count < 0:
         raise CommandError("Bad value for COUNT")
-    id_, cursor = _find_cursor(ctx, text, "Cursor not found")
+    missing = "Cursor not found"
+    if (reply := forward_cursor(ctx, text, missing)) is not None:
+        return reply
+    id_, cursor = _find_cursor(ctx, text, missing)
     cursor.count = count or cursor.count
     return run_steps(ctx, _read(ctx, id_, cursor))
 
@@ -150,7 +155,10 @@ def ft_cursor_read(ctx: Context, _name: bytes, text: bytes, *args: bytes) -> Rep
 )
 def ft_cursor_del(ctx: Context, _name: bytes, text: bytes) -> Reply:
     """Deletes a cursor before its end."""
-    id_, _ = _find_cursor(ctx, text, "Cursor does not exist")
+    missing = "Cursor does not exist"
+    if (reply := forward_cursor(ctx, text, missing)) is not None:
+        return reply
+    id_, _ = _find_cursor(ctx, text, missing)
     ctx.server.search.cursors.remove(id_)
     return OK
 

@@ -47,19 +47,24 @@ class Cursor:
         return self.is_dropped() or now_ms - self.used_ms > self.max_idle_ms
 
 
+def node_mark(node_id: str) -> int:
+    """Returns the low 16 bits of the ids of a node's cursors."""
+    return int(node_id[:4] or "0", 16)
+
+
 class Cursors:
     def __init__(self, memory: ReplyMemory) -> None:
         self.open: dict[int, Cursor] = {}
         self._memory = memory
 
-    def add(self, cursor: Cursor, rng: Random) -> int:
+    def add(self, cursor: Cursor, rng: Random, node_id: str = "") -> int:
         """Returns a random id, so that one from another node or from before a restart finds no cursor. It
         fits the numbers of JavaScript, and Lua prints it without an exponent.
         """
         self.expire(cursor.used_ms)
         if self.count(cursor.schema.name) >= MAX_CURSORS_PER_INDEX:
             raise CommandError("Too many cursors allocated for index")
-        while (id_ := rng.randrange(1, 1 << 46)) in self.open:
+        while (id_ := rng.randrange(1, 1 << 30) << 16 | node_mark(node_id)) in self.open:
             pass
         self.open[id_] = cursor
         self._memory.row_bytes += cursor.result.size_bytes

@@ -115,6 +115,7 @@ class Caller:
             return
         self._timer.cancel()
         for call, request in self._open:
+            call.may_have_run = not request.obstacle
             if request.is_sent:
                 self._streams.pop(call.node_id).link.abort()
             if obstacle or request.is_sent or request.obstacle or request.reply == _LOST_REPLY:

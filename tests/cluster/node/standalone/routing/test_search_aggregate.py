@@ -133,3 +133,13 @@ def test_parts_are_small_and_a_damaged_one_gives_an_error(stage, monkeypatch):
     monkeypatch.setattr(sharded.MergingPipeline, "run", damaged)
     while damages:
         assert is_error(shards.hosts[0].call("FT.AGGREGATE", "idx", "*", *stage.split()), b"ERR A shard sent")
+
+
+@pytest.mark.parametrize("holder", [0, 3])
+def test_any_node_reads_and_deletes_a_cursor(holder):
+    shards = Shards(4)
+    cursor = str(shards.hosts[holder].call(*CURSOR)[1])
+    rows = [host.call("FT.CURSOR", "READ", "idx", cursor)[0][1] for host in shards.hosts]
+    assert rows == [[b"__key", key.encode()] for key in shards.keys[1:5]]
+    assert shards.hosts[1].call("FT.CURSOR", "DEL", "idx", cursor) == b"OK"
+    assert {host.call("FT.CURSOR", "READ", "idx", cursor) for host in shards.hosts} == {b"Cursor not found"}
