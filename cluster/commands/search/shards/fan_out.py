@@ -228,7 +228,7 @@ class FanOut:
     def _pause_ms(self, left: int) -> int:
         """Returns the wait before another round, or raises CommandError if the time is up."""
         core, now_ms = self._core, self._now_ms()
-        lasting = [each for each in self._obstacles.values() if each.startswith(_LASTING)]
+        lasting = [each for each in self._obstacles.items() if each[1].startswith(_LASTING)]
         is_lasting = lasting or left & core.slot_map.uncovered
         self._stuck_ms = self._stuck_ms or now_ms
         end_ms = min(self._deadline_ms, self._stuck_ms + self._ctx.server.options.standalone_wait_ms)
@@ -238,8 +238,17 @@ class FanOut:
         elif not self._obstacles:  # A tunnel that reopens after a refusal is no progress.
             self._lasting_ms = 0
         if now_ms >= end_ms:
-            raise CommandError(lasting[0] if lasting else self._unanswered(left))
+            raise CommandError(self._with_address(*lasting[0]) if lasting else self._unanswered(left))
         return min(1 + (now_ms - self._stuck_ms) // 4, _PAUSE_MAX_MS, end_ms - now_ms)
+
+    def _with_address(self, node_id: str, error: bytes) -> bytes:
+        """The errors of routing speak of "the key's node", but a search has no key."""
+        peer = self._core.peers.get(node_id)
+        return (
+            error
+            if peer is None
+            else error.replace(b"key's node", b"primary " + peer.client_address.encode())
+        )
 
     def _unanswered(self, left: int) -> bytes:
         """While the cluster is down, every shard declines. So this names the slots that are the cause."""

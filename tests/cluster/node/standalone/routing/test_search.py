@@ -130,7 +130,8 @@ def test_a_member_without_the_password_finds_nothing():
     for host, password in ((stranger, "wrong"), (shards.hosts[1], "right")):
         client = shards.client(host.host)
         client.call("AUTH", password)
-        assert is_error(client.call(*QUERY), b"NOPERM") == (host is stranger)
+        error = b"NOPERM This node knows no password of the primary 10.0.0."
+        assert is_error(client.call(*QUERY), error) == (host is stranger)
     shards.run(3000)
     assert not names(stranger)
 
