@@ -143,3 +143,12 @@ def test_any_node_reads_and_deletes_a_cursor(holder):
     assert rows == [[b"__key", key.encode()] for key in shards.keys[1:5]]
     assert shards.hosts[1].call("FT.CURSOR", "DEL", "idx", cursor) == b"OK"
     assert {host.call("FT.CURSOR", "READ", "idx", cursor) for host in shards.hosts} == {b"Cursor not found"}
+
+
+def test_a_cursor_skips_no_rows_while_a_write_lacks_its_acks():
+    shards = Shards(6, cluster_write_acks="1")
+    cursor = str(shards.hosts[0].call(*CURSOR)[1])
+    shards.isolate(shards.hosts[3])
+    shards.send(shards.hosts[0].host, "SET", "b", "unacknowledged")
+    shards.run(50)
+    assert shards.hosts[1].call("FT.CURSOR", "READ", "idx", cursor)[0] == [25, [b"__key", b"doc:1"]]
