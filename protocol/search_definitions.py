@@ -47,15 +47,16 @@ def _records(field: bytes) -> list[list[bytes]]:
 
 
 class Stamp(NamedTuple):
-    """Orders the versions of a sharded cluster's definitions. `change_ids` make a retry harmless."""
+    """Orders the versions of a sharded cluster's definitions."""
 
     term: int = 0
     counter: int = 0
     change_ids: tuple[bytes, ...] = ()
+    """That of the first change identifies the cluster. Those of the latest ones make a retry harmless."""
 
     def next(self, config_epoch: int, now_ms: int, change_id: bytes) -> Stamp:
         """With the time in it, a node that has lost a change in a crash does not use its counter again."""
-        ids = (*self.change_ids, change_id)[-_CHANGE_IDS_MAX:]
+        ids = (*self.change_ids[:1], *(*self.change_ids[1:], change_id)[-_CHANGE_IDS_MAX:])
         return Stamp(max(self.term, config_epoch), max(self.counter + 1, now_ms), ids)
 
 

@@ -23,7 +23,11 @@ def is_first_shard(server: Server) -> bool:
     return is_primary and server.core is not None and bool(server.core.me.owned & 1)
 
 
-def stamp_change(server: Server, change_id: bytes = b"") -> list[bytes]:
+def new_change_id(server: Server) -> bytes:
+    return server.host.secret(8).hex().encode()
+
+
+def stamp_change(server: Server, change_id: bytes) -> list[bytes]:
     """Gives the changed definitions their version, and returns the command that propagates them."""
     assert server.core is not None
     search = server.search
@@ -45,7 +49,7 @@ def drop_after_flush(server: Server) -> None:
         server.search.clear()
     elif server.search and is_first_shard(server):
         server.search.adopt(Definitions([], server.search.stamp))
-        server.runner.propagate(0, stamp_change(server))
+        server.runner.propagate(0, stamp_change(server, new_change_id(server)))
     elif server.core is not None and not (
         server.core.me.owned or server.replication.primary or server.loading
     ):

@@ -1,5 +1,8 @@
 """Search indexes survive backups, restores and imports."""
 
+import shutil
+from pathlib import Path
+
 import pytest
 
 from starling.protocol.search_definitions import Definitions, Stamp
@@ -135,6 +138,13 @@ def test_a_backup_restores_into_another_shape(tls, tmp_path, starling, monkeypat
     versions = (Definitions([requests[number]], Stamp(1, number)) for number in (0, 1, 3, 2))
     monkeypatch.setattr(InputFile, "definitions", lambda _: next(versions))
     assert Inputs([tmp_path / "a", tmp_path / "b"], None).index_requests() == [requests[0], requests[3]]
+
+    stamps = [Stamp()]
+    for number in range(100):
+        stamps.append(stamps[-1].next(1, 0, b"%d" % number))
+    versions = map(Definitions, ([each] for each in requests), (stamps[1], stamps[100], stamps[50]))
+    loose = [Path(shutil.copy(each, tmp_path)) for each in (tmp_path / "b").glob("*.rdb")]
+    assert Inputs(loose, None).index_requests() == [requests[1]]
 
 
 def test_a_restore_ends_although_a_shard_cannot_take_the_indexes(launch, tmp_path, starling, monkeypatch):

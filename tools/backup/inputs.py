@@ -137,10 +137,11 @@ class Inputs:
 
         Of one cluster's shards, only the newest definitions count: older ones may have a dropped index.
         """
-        by_source: dict[Path, list[Definitions]] = {}
+        by_source: dict[object, list[Definitions]] = {}
         for file in () if self.database else self.files:
             source = file.rdb.path.parent if file.entry or file.owned else file.rdb.path
-            by_source.setdefault(source, []).append(file.definitions())
+            definitions = file.definitions()
+            by_source.setdefault(definitions.stamp.change_ids[:1] or source, []).append(definitions)
         newest = (max(found, key=lambda each: each.version) for found in by_source.values())
         return [*{tuple(request): request for each in newest for request in each.requests}.values()]
 

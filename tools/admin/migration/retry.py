@@ -46,6 +46,7 @@ _STALE_TOPOLOGY = (
     "slot migration",
 )
 _FROM_TARGET = "ERR Target instance replied with error: "
+_UNCERTAIN = "ERR The change may still take effect: "
 
 
 class UnstableClusterError(AdminError):
@@ -66,7 +67,7 @@ def is_transient(error: AdminError) -> bool:
     """
     if not isinstance(error, ServerError):
         return isinstance(error, UnreachableError | UnstableClusterError)
-    code = error.reply.removeprefix(_FROM_TARGET).split(" ", 1)[0]
+    code = error.reply.removeprefix(_FROM_TARGET).removeprefix(_UNCERTAIN).split(" ", 1)[0]
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
 
 

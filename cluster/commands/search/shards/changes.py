@@ -12,7 +12,7 @@ from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Share, share_of
 from starling.cluster.commands.search.slices import Calls
 from starling.cluster.server.context import Context
-from starling.cluster.server.index_definitions import is_first_shard, stamp_change
+from starling.cluster.server.index_definitions import is_first_shard, new_change_id, stamp_change
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply
@@ -32,10 +32,10 @@ def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool
             return apply()
         if not is_first_shard(server):
             raise CommandError("ERR An import must change the indexes on the owner of slot 0")
-        return _apply(ctx, apply, b"")
+        return _apply(ctx, apply, new_change_id(server))
     share = share_of(ctx)
     if share is None:
-        change_id = server.host.secret(8).hex().encode()
+        change_id = new_change_id(server)
         return fan_out(ctx, partial(_change, change_id, deletes), 0 if deletes else None)
     if not share.slots or (share.question.task and share.definitions.version < share.question.version):
         return share.reply()

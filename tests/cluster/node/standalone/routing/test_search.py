@@ -4,6 +4,8 @@ import pytest
 
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
+from starling.tools.admin.client import ServerError
+from starling.tools.admin.migration.retry import is_transient
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import config_set, crash_all, is_error, restart, start_all
 from tests.support.search_shards import CREATE, TAGGED_SLOT, Shards, names
@@ -202,7 +204,8 @@ def test_a_change_that_fails_midway_says_so_and_then_spreads():
     while names(first):
         shards.run(1)
     shards.isolate(last)
-    assert is_error(client.reply(), b"ERR The change may still take effect: MASTERDOWN")
+    assert is_error(reply := client.reply(), b"ERR The change may still take effect: MASTERDOWN")
+    assert is_transient(ServerError((entry.host, PORT), reply.decode()))
     shards.network.heal()
     shards.until(lambda: not names(last), 10_000)
 
