@@ -96,9 +96,7 @@ class SearchClient(HistoryClient):
             _, creator, *added = (each[1] for each in info[b"attributes"])
             reply = {"other": creator, "alias": info[b"index_name"], "fields": added}[name]
             if documents not in (None, count := int(info[b"num_docs"])):
-                self._state.failures.append(
-                    f"FT.INFO at {address[0]} counts {count} of {documents} documents"
-                )
+                self._state.failures.append(f"FT.INFO at {address[0]} counts {count} of {documents}")
         elif kind in (DELETE, APPEND) and not isinstance(reply, AdminError):
             reply = int(reply is not None) if kind == DELETE else None
         return not self.record([operation], self._operations, address, reply)
@@ -108,10 +106,8 @@ class SearchClient(HistoryClient):
         if isinstance(reply := self._call(address, query), AdminError):
             return None
         if query.startswith("FT.SEARCH"):
-            total, rows = (
-                reply[0],
-                [[b"__key", key, *row] for key, row in zip(reply[1::2], reply[2::2], strict=True)],
-            )
+            total = reply[0]
+            rows = [[b"__key", key, *row] for key, row in zip(reply[1::2], reply[2::2], strict=True)]
         else:
             total, rows = len(reply) - 1, reply[1:]
         found = {row[b"__key"].decode(): row[b"v"] for row in map(as_dict, rows)}
@@ -135,9 +131,8 @@ class SearchClient(HistoryClient):
 
     def _command(self, parts: Sequence[Operation]) -> list[Arg]:
         key, value = parts[0].key, parts[0].value or ""
-        return [
-            *{WRITE: ("HSET", key, "v", value), READ: ("HGET", key, "v"), DELETE: ("DEL", key)}[parts[0].kind]
-        ]
+        commands = {WRITE: ("HSET", key, "v", value), READ: ("HGET", key, "v"), DELETE: ("DEL", key)}
+        return [*commands[parts[0].kind]]
 
 
 def start_searches(state: RunState, faults_ms: int) -> list[SimProcess]:
