@@ -178,7 +178,10 @@ def _find_cursor(ctx: Context, text: bytes, missing: str) -> tuple[int, Cursor]:
 def _read(ctx: Context, id_: int, cursor: Cursor) -> Steps[Reply]:
     from starling.cluster.search.aggregation.replies import take_reply
 
-    search, database, encodes = ctx.server.search, ctx.server.databases[0], ctx.encodes_replies
+    search, encodes = ctx.server.search, ctx.encodes_replies
+    # This reply waits for no acks, so it must not reveal a deletion that may yet be lost.
+    has_acks = ctx.server.core is not None and ctx.server.options.cluster_write_acks
+    database = None if has_acks else ctx.server.databases[0]
     with search.cursors.reading(id_), closing(Budget(search.replies)) as budget:
         reply = yield from take_reply(
             cursor.result, cursor.count, ctx.session.protocol, budget, encodes=encodes, database=database

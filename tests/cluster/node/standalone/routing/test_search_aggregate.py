@@ -8,6 +8,7 @@ import pytest
 
 from starling.cluster.search.aggregation import sharded
 from starling.protocol.resp.reader import ReplyReader
+from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import is_error
 from tests.support.aggregate_requests import AggregateRequests
 from tests.support.local import Local, to_argv
@@ -152,3 +153,15 @@ def test_a_cursor_skips_no_rows_while_a_write_lacks_its_acks():
     shards.send(shards.hosts[0].host, "SET", "b", "unacknowledged")
     shards.run(50)
     assert shards.hosts[1].call("FT.CURSOR", "READ", "idx", cursor)[0] == [25, [b"__key", b"doc:1"]]
+
+
+def test_a_cursor_reveals_no_unacknowledged_deletion():
+    cluster = Unsharded(cluster_write_acks="1")
+    primary = cluster.primary
+    for request in (CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(3))):
+        primary.call(*request)
+    cursor = str(primary.call(*CURSOR)[1])
+    cluster.isolate(primary)
+    cluster.send(primary.host, "DEL", "doc:1")
+    cluster.run(50)
+    assert primary.call("FT.CURSOR", "READ", "idx", cursor)[0] == [3, [b"__key", b"doc:1"]]
