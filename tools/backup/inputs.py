@@ -139,9 +139,10 @@ class Inputs:
         """
         by_source: dict[object, list[Definitions]] = {}
         for file in () if self.database else self.files:
-            source = file.rdb.path.parent if file.entry or file.owned else file.rdb.path
             definitions = file.definitions()
-            by_source.setdefault(definitions.stamp.change_ids[:1] or source, []).append(definitions)
+            loose = definitions.stamp.change_ids[:1] or file.rdb.path
+            source = file.rdb.path.parent if file.entry or file.owned else loose
+            by_source.setdefault(source, []).append(definitions)
         newest = (max(found, key=lambda each: each.version) for found in by_source.values())
         return [*{tuple(request): request for each in newest for request in each.requests}.values()]
 
