@@ -69,7 +69,8 @@ def test_options_that_come_too_late(starling_cluster):
 def test_fixtures_work_in_a_user_project(pytester: pytest.Pytester, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")
-    pytester.makeini(f"[pytest]\nstarling_server = {server}\naddopts = --strict-markers -W error")
+    options = "--strict-markers -W error -p no:asyncio"  # pytest-asyncio warns unless it is configured.
+    pytester.makeini(f"[pytest]\nstarling_server = {server}\naddopts = {options}")
     pytester.makepyfile(TESTS)
     result = pytester.runpytest_subprocess("--starling-node-timeout-ms", "800")
     result.assert_outcomes(passed=4, failed=1, errors=1)

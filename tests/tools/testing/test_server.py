@@ -80,7 +80,7 @@ def test_failing(starling_server):
 @pytest.mark.starling(directives={{"maxmemory": "lots"}})
 def test_not_starting(starling_server): ...
 """)
-    result = pytester.runpytest_subprocess("-n", "2", "--strict-markers", "-W", "error")
+    result = pytester.runpytest_subprocess("-n", "2", "--strict-markers", "-W", "error", "-p", "no:asyncio")
     result.assert_outcomes(passed=4, failed=1, errors=1)
     result.stdout.fnmatch_lines(["could not start the server: *must be a memory value"])
     result.stdout.fnmatch_lines(["*- the log of starling_server -*", "*Ready to accept connections*"])
