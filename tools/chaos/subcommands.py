@@ -57,7 +57,7 @@ WriteAcks = Annotated[
     typer.Option(min=0, help="The nodes' cluster-write-acks; 0 replicates asynchronously, like Redis."),
 ]
 NodeTimeout = Annotated[int, typer.Option(min=1, help="The nodes' cluster-node-timeout in milliseconds.")]
-Primaries = Annotated[int, typer.Option(min=3, help="Number of primaries in the temporary cluster.")]
+Primaries = Annotated[int, typer.Option(min=1, help="Number of primaries in the temporary cluster.")]
 Server = Annotated[str, typer.Option(help="Server program to run instead of Starling, such as redis-server.")]
 
 Managed = Annotated[
@@ -80,7 +80,7 @@ def chaos(
     minutes: Minutes = None,
     seed: Seed = None,
     primaries: Primaries = 3,
-    replicas: Annotated[int, typer.Option(min=1, help="Number of replicas per primary.")] = 2,
+    replicas: Annotated[int, typer.Option(min=0, help="Number of replicas per primary.")] = 2,
     write_acks: WriteAcks = 1,
     node_timeout_ms: NodeTimeout = 1000,
     server: Server = "",
@@ -109,6 +109,8 @@ def chaos(
         **(_managed_options(replicas, node_timeout_ms, unsharded=unsharded) if managed or unsharded else {}),
     )
     found = _find(where, access, options, is_random=is_random) if where else None
+    if not (scenario or (options.can_elect and replicas)):
+        raise AdminError("random faults need 3 primaries with replicas: give a smaller cluster a --scenario")
     log: Callable[[str], None] = (lambda _: None) if as_json else say
     if scenario:
         rounds = _repeated(scenario, once=minutes is None)

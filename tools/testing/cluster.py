@@ -7,21 +7,24 @@ import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
+from datetime import timedelta
 from functools import partial
 from itertools import count
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from starling.tools.admin.client import Access, AdminError, ServerError, show
 from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.waiting import when_loaded
 from starling.tools.admin.members.form import form, own_view, view
 from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.admin.members.membership import add_node, del_node
 from starling.tools.admin.migration.plan import Assignment, assign_roles
 from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.testing.clock import Clock, wait_replicated
 from starling.tools.testing.health import refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
-from starling.tools.testing.options import Options
+from starling.tools.testing.options import FAILOVER_PRIMARIES_MIN, Options
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.workspace import Workspace
 from starling.tools.up.local import HOST
@@ -31,6 +34,9 @@ from starling.tools.up.processes import NODE_COMMAND, prepare
 from starling.tools.up.shared_state import shared_values
 from starling.tools.up.tls import tls_files
 from starling.tools.up.unsharded import PlainPorts, sentinel_problem
+
+if TYPE_CHECKING:
+    from redis.asyncio import RedisCluster as AsyncRedisCluster
 
 _DEFAULTS = {
     "bind": HOST,
@@ -79,9 +85,10 @@ class Cluster(RunningCluster):
         super().__init__(access, self.tls.ca_file if self.tls else None)
         self._command: Sequence[str] = shlex.split(self.options.server) or NODE_COMMAND
         self._numbers = count()
+        self._clock = Clock(self.options)
         self._is_forming = False
         size = self.options.shards * (self.options.replicas + 1) + self.options.spares
-        self.has_network_faults = has_own_addresses() and has_own_addresses(size)
+        self.has_network_faults = size > 1 and has_own_addresses() and has_own_addresses(size)
         """Whether partition(), delay() and drop() work here. They need a loopback address for each node."""
         first = self._unused_ports(size)
         self._first_nodes = [self._node(port) for port in range(first, first + size)]
@@ -112,6 +119,7 @@ class Cluster(RunningCluster):
             self._access,
             self.event_log,
             self._refuse_bus,
+            self._clock.catch_up,
         )
         if self.options.unsharded:
             node.plain_ports = PlainPorts(free_port(), free_port(), free_port())
@@ -126,6 +134,7 @@ class Cluster(RunningCluster):
     def _directives(self, address: str, port: int) -> Mapping[str, str]:
         options = self.options
         found = _DEFAULTS | {
+            **self._clock.directives(),
             "cluster-announce-ip": address,
             "cluster-node-timeout": str(options.node_timeout_ms),
         }
@@ -179,8 +188,7 @@ class Cluster(RunningCluster):
 
     def stop(self) -> None:
         """Closes the clients from client(), kills the nodes and deletes a temporary folder."""
-        for client in list(self._clients):
-            client.close()
+        self._clients.close()
         for node in self.nodes:
             node.loss = None
             node.end()
@@ -216,13 +224,64 @@ class Cluster(RunningCluster):
         clients = {node.admin.address: node.admin for node in self.nodes}
         in_shards = len(clients) - options.spares
         spares = [Assignment(address) for address in list(clients)[in_shards:]]
-        form([*assign_roles(list(clients)[:in_shards], options.replicas), *spares], clients)
+        form([*assign_roles(list(clients)[:in_shards], options.replicas, primaries_min=1), *spares], clients)
         if options.managed:
             wanted = {**UNMANAGED, **options.directives, "cluster-shards": str(options.primaries)}
             start_managing(clients.values(), {name: wanted[name] for name in UNMANAGED}, TIMEOUT_S)
             for node in self.nodes:
                 open_plain_ports(node.admin, node.plain_ports, tls=options.tls)
             self.autopilot.wait_idle()
+
+    def async_client(self, node: Node | None = None, /, **options: Any) -> AsyncRedisCluster | Any:
+        """Like client(), but for redis.asyncio. The client is closed at the latest with its event loop."""
+        node = node or self._client_entry()
+        create = self._clients.async_plain if node.standalone_port else self._clients.async_cluster
+        return create(self.url_of(node), **options)
+
+    def async_cluster_client(self, node: Node | None = None, /, **options: Any) -> AsyncRedisCluster:
+        """Like async_client(), but always returns a RedisCluster."""
+        return self._clients.async_cluster(self._cluster_url(node or self.entry()), **options)
+
+    def advance(self, seconds: float | timedelta) -> None:
+        """Moves the clock that commands see forward, until reset() or stop(). On return, the keys and fields
+        that are due have expired, also on connected replicas, and blocked clients have timed out. Paused,
+        dead and new nodes catch up later. Failure detection keeps the real time.
+
+        Raises ValueError for a negative time, with another `server`, or with `enable-debug-command no`.
+        """
+        if self._is_spent or not any(node.pid for node in self.nodes):
+            raise MisuseError("the cluster is not started: use it in a `with` block, or call start()")
+        self._clock.advance(seconds, self.nodes)
+        self.event_log.note(f"advance the clock to {self._clock.offset_ms / 1000} s ahead")
+        wait_replicated(self.nodes, self.faults.connects)
+
+    def wait_ok(self, timeout_s: float = TIMEOUT_S) -> None:
+        self._require_majority()
+        super().wait_ok(timeout_s)
+
+    def wait_failover(self, timeout_s: float = TIMEOUT_S) -> float:
+        self._require_majority()
+        return super().wait_failover(timeout_s)
+
+    def _require_majority(self) -> None:
+        """Raises MisuseError if a primary is lost, and the cluster is too small ever to replace it."""
+        if self.options.can_elect:
+            return
+        away = [node for node in self.nodes if not node.is_running or node in self._cut_off]
+        # The test may have added shards, or promoted a replica with CLUSTER FAILOVER TAKEOVER.
+        views = [when_loaded(partial(view, node.admin)) for node in self.nodes if node not in away]
+        owners = [{member.address[1] for member in members if member.slots} for members in views]
+        for node in away:
+            if node.loss and all(node.port in each and len(each) < FAILOVER_PRIMARIES_MIN for each in owners):
+                raise MisuseError(
+                    f"cannot fail over {node}: that takes a replica and at least {FAILOVER_PRIMARIES_MIN} "
+                    "primaries, so that a majority is left to vote; call heal(), or start a larger cluster"
+                )
+
+    def _set_faults(self, **faults: Any) -> None:
+        if len(self._first_nodes) == 1:
+            raise MisuseError("network faults need a cluster that starts with at least two nodes")
+        super()._set_faults(**faults)
 
     def add_node(self, primary: Node | None = None) -> Node:
         """Starts a node and adds it as a replica of `primary`, or as a primary without slots. In a
@@ -258,6 +317,7 @@ class Cluster(RunningCluster):
     def join(self, node: Node, primary: Node | None) -> None:
         """Adds a running, empty node as a replica of `primary`, or as a primary without slots."""
         self.event_log.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
+        self._clock.catch_up(node)
         if self.options.managed:
             self._wait(f"all nodes to know {node}", partial(self._meet, node))
         else:
@@ -311,7 +371,8 @@ class Cluster(RunningCluster):
         return reason
 
     def reset(self) -> None:
-        """Prepares the cluster for the next test: heals it, deletes all data and rebalances the slots.
+        """Prepares the cluster for the next test: heals it, returns to the real time, deletes all data and
+        rebalances the slots.
 
         If it cannot be healed, it is recreated on the same ports.
         """
@@ -323,6 +384,7 @@ class Cluster(RunningCluster):
             self.heal()
             # An added primary may have no replica, and would then reject FLUSHALL.
             self._require_first_nodes()
+            self._clock.rewind(self.nodes)
             self._empty()
             self.rebalance()
         except AdminError as error:
@@ -331,6 +393,7 @@ class Cluster(RunningCluster):
                 node.end()
                 node.clear()
             self.nodes = list(self._first_nodes)
+            self._clock.offset_ms = 0
             self._start_and_form()
 
     def _require_first_nodes(self) -> None:

@@ -81,6 +81,7 @@ class Node:
         access: Access,
         journal: EventLog,
         on_killed: Callable[[int], None] = lambda _port: None,
+        on_resumed: Callable[[Node], None] = lambda _node: None,
     ) -> None:
         self.address = address
         self.loss: Loss | None = None
@@ -88,6 +89,7 @@ class Node:
         """Config directives for this node only. They take effect at its next start."""
         self.plain_ports = PlainPorts()
         self._on_killed = on_killed
+        self._on_resumed = on_resumed
         self._dir = NodeDir(folder, port)
         self.original_port = port
         self._command = command
@@ -179,6 +181,7 @@ class Node:
             self._event_log.note(f"resume {self.port}")
             self._send(signal.SIGCONT)
             self.is_paused = False
+            self._on_resumed(self)
 
     def restart(self, *, new_port: bool = False) -> None:
         """Kills the node if it is alive, starts it from its files, and waits until it replies.

@@ -10,7 +10,10 @@ from collections.abc import Mapping
 from dataclasses import Field, dataclass, field, fields
 from typing import Any
 
+FAILOVER_PRIMARIES_MIN = 3
+"""With fewer primaries, those that survive a failure are no majority, and cannot elect a replica."""
 _RESERVED = {
+    "debug-clock-offset-ms": "call advance() instead",
     "dir": "pass `folder` instead",
     "port": "the nodes of a cluster get free ports",
     "tls-port": "pass `tls=True` instead",
@@ -31,7 +34,7 @@ class Options:
     An invalid value raises ValueError, whose message starts with the field's name.
     """
 
-    primaries: int = _number(3, 3, "number of primaries, at least 3")
+    primaries: int = _number(3, 1, "number of primaries; a failover needs at least 3")
     replicas: int = _number(2, 0, "number of replicas per primary")
     node_timeout_ms: int = _number(1000, 1, "cluster-node-timeout in milliseconds")
     tls: bool = field(default=False, metadata={"help": "accept only TLS connections"})
@@ -61,6 +64,11 @@ class Options:
         self._take_shape_from_directives()
         if self.unsharded:
             self._check_unsharded()
+        elif self.managed and not self.can_elect:
+            raise ValueError(
+                f"primaries must be an integer of at least {FAILOVER_PRIMARIES_MIN} in a self-managing "
+                f"cluster (managed, spares or one_address), not {self.primaries}; see also unsharded"
+            )
         elif ports := sorted(self.directives.keys() & {"standalone-port", "standalone-tls-port"}):
             raise ValueError(f"{ports[0]} cannot be set as a directive: pass `one_address=True` instead")
         if 0 < self.replicas < self.write_acks and not self.server:
@@ -73,6 +81,11 @@ class Options:
         """The number of primaries that the cluster starts with."""
         return 1 if self.unsharded else self.primaries
 
+    @property
+    def can_elect(self) -> bool:
+        """Whether the cluster starts with enough primaries for a failover, or lets its replicas vote."""
+        return self.unsharded or self.primaries >= FAILOVER_PRIMARIES_MIN
+
     def _check_unsharded(self) -> None:
         if self.primaries not in (1, Options.primaries):
             raise ValueError(f"primaries must be 1 in an unsharded cluster, not {self.primaries}")
@@ -84,8 +97,6 @@ class Options:
 
     def _check_fields(self) -> None:
         for option in fields(self):
-            if option.name == "primaries" and self.unsharded and self.primaries == 1:
-                continue
             if requirement := _requirement(option, value := getattr(self, option.name)):
                 raise ValueError(f"{option.name} must be {requirement}, not {value!r}")
 

@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from statistics import mode
 from typing import TYPE_CHECKING, Any
-from weakref import WeakSet
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError, show
@@ -27,6 +26,7 @@ from starling.tools.admin.monitoring.timeline import Observation
 from starling.tools.admin.nodes import topology
 from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
 from starling.tools.testing.autopilot import Autopilot
+from starling.tools.testing.clients import Clients
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import (
     NodeView,
@@ -43,7 +43,6 @@ from starling.tools.testing.url import url_of
 from starling.tools.testing.writes import Writes
 
 if TYPE_CHECKING:
-    from redis import Redis
     from redis.cluster import RedisCluster
 
 
@@ -58,6 +57,10 @@ class Faults:
     sides: Mapping[str, int] = field(default_factory=dict)
     delay_s: float = 0.0
     loss: float = 0.0
+
+    def connects(self, one: Node, other: Node) -> bool:
+        """Whether no partition separates these nodes."""
+        return self.sides.get(one.address) == self.sides.get(other.address)
 
 
 class RunningCluster:
@@ -76,7 +79,7 @@ class RunningCluster:
         """The network faults currently in effect."""
         self._access = access
         self._ca_file = ca_file
-        self._clients: WeakSet[RedisCluster | Redis] = WeakSet()
+        self._clients = Clients()
         self._cut_off: set[Node] = set()
         """The nodes that a partition separates from the majority of the voters."""
         self.autopilot = Autopilot(self._reachable, access, self.event_log.note)
@@ -132,24 +135,16 @@ class RunningCluster:
         """Returns a redis-py RedisCluster, or a plain Redis for a standalone port. It connects to `node`,
         or else to `url`. `options` are passed to from_url().
         """
-        from redis import Redis
-
         node = node or self._client_entry()
-        if not node.standalone_port:
-            return self.cluster_client(node, **options)
-        client: Redis = Redis.from_url(self.url_of(node), **options)
-        self._clients.add(client)
-        return client
+        create = self._clients.plain if node.standalone_port else self._clients.cluster
+        return create(self.url_of(node), **options)
 
     def cluster_client(self, node: Node | None = None, /, **options: Any) -> RedisCluster:
         """Like client(), but always returns a RedisCluster."""
-        from redis.cluster import RedisCluster
+        return self._clients.cluster(self._cluster_url(node or self.entry()), **options)
 
-        node = node or self.entry()
-        url = url_of((node.host, node.port), self.access.login, self._ca_file)
-        client: RedisCluster = RedisCluster.from_url(url, **options)
-        self._clients.add(client)
-        return client
+    def _cluster_url(self, node: Node) -> str:
+        return url_of((node.host, node.port), self.access.login, self._ca_file)
 
     def _running(self) -> list[Node]:
         if running := [node for node in self.nodes if node.is_running]:

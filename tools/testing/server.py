@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import socket
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
-from weakref import WeakSet
 
 from starling.tools.admin.client import Access, AdminError
+from starling.tools.testing.clients import Clients
+from starling.tools.testing.clock import Clock
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import MisuseError, Node
 from starling.tools.testing.options import Options
@@ -24,6 +27,7 @@ from starling.tools.up.tls import TlsFiles, tls_files
 
 if TYPE_CHECKING:
     from redis import Redis
+    from redis.asyncio import Redis as AsyncRedis
 
 _DEFAULTS = {"bind": HOST, "cluster-enabled": "no", "repl-diskless-sync-delay": "0", "save": ""}
 
@@ -67,7 +71,8 @@ class Server:
         self._command = shlex.split(options.server) or NODE_COMMAND
         self._workspace = Workspace(folder, "node.log")
         self._node: Node | None = None
-        self._clients: WeakSet[Redis] = WeakSet()
+        self._clients = Clients()
+        self._clock = Clock(options)
         self.tls: TlsFiles | None = None
         """The certificate files, once a node with TLS has been started."""
 
@@ -84,13 +89,21 @@ class Server:
     def start(self) -> None:
         """Starts the node and waits until it replies. Raises AdminError, quoting its log, if it does not."""
         self._workspace.open()
+        self._clock.offset_ms = 0
         try:
             self._port = self._port or _any_free_port()
             _require_unused(self._port)
             self.tls = tls_files(self.folder) if self._uses_tls else None
             access = Access(self._login(), self.tls.context() if self.tls else None)
             self._node = Node(
-                self.folder, HOST, self._port, self._command, self._directives, access, EventLog()
+                self.folder,
+                HOST,
+                self._port,
+                self._command,
+                self._directives,
+                access,
+                EventLog(),
+                on_resumed=self._clock.catch_up,
             )
             self._node.start()
             self._node.wait_until_serving()
@@ -104,8 +117,7 @@ class Server:
         """
         node, self._node = self._node, None
         try:
-            for client in list(self._clients):
-                client.close()
+            self._clients.close()
             if node is not None and not self._workspace.is_temporary:
                 with suppress(AdminError):  # A node that shuts down closes the connection without a reply.
                     node.resume()
@@ -120,6 +132,10 @@ class Server:
 
     def _directives(self, _address: str, port: int) -> Mapping[str, str]:
         found = _DEFAULTS | ({"requirepass": self._password} if self._password else {})
+        found |= self._clock.directives()
+        config = NodeDir(self.folder, port).config
+        if config.is_file() and re.search(rb"(?im)^\s*enable-debug-command\s", config.read_bytes()):
+            found.pop("enable-debug-command", None)  # A default must not allow what the user has forbidden.
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
         return found | self._settings
@@ -151,12 +167,21 @@ class Server:
 
     def client(self, **options: Any) -> Redis:
         """Returns a new redis-py client. `options` are passed to Redis.from_url()."""
-        from redis import Redis
-
         self._started()
-        client: Redis = Redis.from_url(self.url, **options)
-        self._clients.add(client)
-        return client
+        return self._clients.plain(self.url, **options)
+
+    def async_client(self, **options: Any) -> AsyncRedis:
+        """Like client(), but for redis.asyncio. The client is closed at the latest with its event loop."""
+        self._started()
+        return self._clients.async_plain(self.url, **options)
+
+    def advance(self, seconds: float | timedelta) -> None:
+        """Moves the clock that commands see forward, until stop(). On return, the keys and fields that are
+        due have expired, and blocked clients have timed out. A paused or dead node catches up later.
+
+        Raises ValueError for a negative time, with another `server`, or with `enable-debug-command no`.
+        """
+        self._clock.advance(seconds, [self._started()])
 
     def log(self) -> str:
         """Returns what the node has logged so far."""

@@ -89,7 +89,7 @@ def test_fixtures_work_in_a_user_project(pytester: pytest.Pytester, server: str)
 @pytest.mark.parametrize(
     ("args", "reason"),
     [
-        ("--starling-primaries 1", "starling_primaries must be an integer of at least 3, not 1"),
+        ("--starling-primaries 0", "starling_primaries must be an integer of at least 1, not 0"),
         ("--starling-replicas=-1", "starling_replicas must be an integer of at least 0, not '-1'"),
         (
             "--starling-node-timeout-ms soon",

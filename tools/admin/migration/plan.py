@@ -159,18 +159,18 @@ class Assignment:
     primary: Address | None = None
 
 
-def assign_roles(addresses: Sequence[Address], replicas: int) -> list[Assignment]:
+def assign_roles(addresses: Sequence[Address], replicas: int, primaries_min: int = 3) -> list[Assignment]:
     """Assigns a role to each node of a new cluster, keeping replicas off their primary's host if possible.
 
-    Raises AdminError if there are too few nodes for three primaries.
+    Raises AdminError if there are too few nodes for `primaries_min` primaries.
     """
     if len(set(addresses)) != len(addresses):
         raise AdminError("an address is given twice")
     count = len(addresses) // (replicas + 1)
-    if count < 3:
+    if count < primaries_min:
         raise AdminError(
-            f"a cluster needs at least 3 primaries: with {replicas} replicas each that is "
-            f"{3 * (replicas + 1)} nodes, and {len(addresses)} are given"
+            f"a cluster needs at least {primaries_min} primaries: with {replicas} replicas each that is "
+            f"{primaries_min * (replicas + 1)} nodes, and {len(addresses)} are given"
         )
     ordered = _interleave_hosts(addresses)
     assignments = [

@@ -1,0 +1,64 @@
+"""Clusters of one or two primaries."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from starling.testing import AdminError, Cluster, Options
+
+pytestmark = pytest.mark.e2e
+
+
+@pytest.mark.starling(primaries=1, replicas=0)
+def test_one_node_has_all_slots_and_no_proxy(fresh_starling_cluster: Cluster) -> None:
+    cluster = fresh_starling_cluster
+    (node,) = cluster.nodes
+    assert cluster.network is None
+    assert node.admin.call("CLUSTER", "SLOTS")[0][:2] == [0, 16383]
+    with pytest.raises(AdminError, match="CROSSSLOT"):
+        node.admin.call("MGET", "a", "b")
+    with pytest.raises(ValueError, match="at least two nodes"):
+        cluster.delay(1)
+
+
+@pytest.mark.parametrize(
+    ("primaries", "replicas"),
+    [(1, 0), (2, 1), *(pytest.param(*each, marks=pytest.mark.release) for each in ((1, 1), (2, 0)))],
+)
+def test_a_lost_primary_is_reported_and_healed(primaries: int, replicas: int) -> None:
+    with Cluster(primaries=primaries, replicas=replicas) as cluster:
+        assert len(cluster.primaries()) == primaries
+        cluster.client().set("a", 1)
+        cluster.primary_of("a").kill()
+        for wait in (cluster.wait_failover, cluster.wait_ok):
+            with pytest.raises(ValueError, match="at least 3 primaries"):
+                wait()
+        cluster.heal()
+        assert cluster.client().get("a") == (b"1" if replicas else None)
+        cluster.reset()
+        assert cluster.client().incr("a") == 1
+
+
+def test_a_takeover_counts_as_a_failover() -> None:
+    with Cluster(primaries=1, replicas=1, write_acks=0) as cluster:
+        primary, replica = cluster.nodes
+        primary.kill()
+        replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER")
+        cluster.wait_failover()
+        assert cluster.primaries() == [replica]
+
+
+@pytest.mark.parametrize("option", [{"managed": True}, {"spares": 1}, {"one_address": True}])
+def test_a_self_managing_cluster_needs_three_primaries(option: dict) -> None:
+    with pytest.raises(ValueError, match="at least 3 in a self-managing cluster"):
+        Options(primaries=2, **option)
+
+
+def test_chaos_runs_a_scenario_but_no_random_faults(tmp_path: Path) -> None:
+    scenario = tmp_path / "pause.txt"
+    scenario.write_text("pause primary 1\nheal\n")
+    chaos = [Path(sys.executable).with_name("starling"), "chaos", "--primaries", "1", "--replicas", "0"]
+    subprocess.run([*chaos, "--scenario", scenario], check=True)
+    assert b"random faults need 3 primaries" in subprocess.run(chaos, capture_output=True, check=False).stderr

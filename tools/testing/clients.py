@@ -1,0 +1,105 @@
+"""Creates the redis-py clients of a test server or cluster, and closes those that a test leaves open."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakSet
+
+if TYPE_CHECKING:
+    from redis import Redis, RedisCluster
+    from redis.asyncio import Redis as AsyncRedis
+    from redis.asyncio import RedisCluster as AsyncRedisCluster
+
+
+class _Use(NamedTuple):
+    """An async client that has connected in an event loop."""
+
+    owner: Clients
+    client: AsyncRedis | AsyncRedisCluster
+    loop: asyncio.AbstractEventLoop
+
+
+_closers: dict[_Use, AsyncGenerator[None]] = {}
+"""Keeps the generators alive: a loop refers to them weakly, and may outlive the server or cluster."""
+
+
+class Clients:
+    """The clients of one server or cluster. `options` are passed to from_url()."""
+
+    def __init__(self) -> None:
+        self._blocking: WeakSet[Redis | RedisCluster] = WeakSet()
+
+    def plain(self, url: str, /, **options: Any) -> Redis:
+        from redis import Redis
+
+        client: Redis = Redis.from_url(url, **options)
+        self._blocking.add(client)
+        return client
+
+    def cluster(self, url: str, /, **options: Any) -> RedisCluster:
+        from redis import RedisCluster
+
+        client: RedisCluster = RedisCluster.from_url(url, **options)
+        self._blocking.add(client)
+        return client
+
+    def async_plain(self, url: str, /, **options: Any) -> AsyncRedis:
+        from redis.asyncio import Redis
+
+        client: Redis = Redis.from_url(url, **options)
+        pool: Any = client.connection_pool
+        pool.get_connection = self._closing_with_loop(client, pool.get_connection)
+        return client
+
+    def async_cluster(self, url: str, /, **options: Any) -> AsyncRedisCluster:
+        from redis.asyncio import RedisCluster
+
+        client: RedisCluster = RedisCluster.from_url(url, **options)
+        patched: Any = client
+        patched.initialize = self._closing_with_loop(client, client.initialize)
+        return client
+
+    def _closing_with_loop(
+        self, client: AsyncRedis | AsyncRedisCluster, connect: Callable[..., Awaitable[Any]]
+    ) -> Callable[..., Awaitable[Any]]:
+        """Wraps the method by which a client connects. Only then is its loop known, since a synchronous
+        fixture may have created it.
+        """
+
+        async def wrapper(*args: Any, **options: Any) -> Any:
+            if (use := _Use(self, client, asyncio.get_running_loop())) not in _closers:
+                _closers[use] = _closer(use)
+                await anext(_closers[use])
+            return await connect(*args, **options)
+
+        return wrapper
+
+    def close(self) -> None:
+        """Closes the clients. While a loop is running, the async ones are left to the end of their loops."""
+        for client in list(self._blocking):
+            client.close()
+        with suppress(RuntimeError):
+            asyncio.get_running_loop()
+            return
+        for (owner, _, loop), closer in list(_closers.items()):
+            if owner is self and not (loop.is_running() or loop.is_closed()):
+                loop.run_until_complete(closer.aclose())
+
+
+async def _closer(use: _Use) -> AsyncGenerator[None]:
+    """Closes a client in its own loop, which usually ends before the fixtures are torn down.
+
+    asyncio has no shutdown hook, but its runners close all suspended generators before they close the loop.
+    """
+    from redis import RedisError
+
+    try:
+        yield
+    finally:
+        del _closers[use]
+        if not use.loop.is_closed():
+            with suppress(RedisError, OSError):  # The test may have left a node dead or paused.
+                await use.client.aclose()
