@@ -16,6 +16,7 @@ from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.server.server import MEMORY_MARGIN_BYTES, Server
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.values.signals import handle_signals
 
 STEP_KEYS = 100
 """The maximum number of keys per database that one batch of active expiry deletes."""
@@ -68,6 +69,11 @@ class EngineCron:
                 self._start_cycle()
             finally:
                 self._end_tick()
+
+    def run_due_work(self) -> None:
+        while self._server.active_expiry and not self._server.loading and self._expire_batch():
+            handle_signals()
+        self._tick_waiters()
 
     def _refresh(self) -> None:
         """Calls Server.refresh() if its result may have changed, and at least once a second."""

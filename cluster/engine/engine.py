@@ -395,6 +395,9 @@ class Engine:
         """
         return self._table.specs
 
+    def run_due_work(self) -> None:
+        self._cron.run_due_work()
+
     def end_wait(self, waiter: Waiter) -> None:
         """Unblocks a client that waits for something other than a key, as in WAIT. Its reply is the current
         result of `waiter.timeout_reply()`.

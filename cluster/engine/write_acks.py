@@ -448,7 +448,9 @@ class WriteAcks:
         assert core is not None
         self._must_report_writable = False
         event = ClusterEvent("debug", "The in-sync replicas are agreed", "writable", core.me.node_id)
-        server.cluster_events.add(server.clock.refresh(), core.current_epoch, event)
+        server.cluster_events.add(
+            server.clock.refresh() - server.host.clock_offset_ms, core.current_epoch, event
+        )
 
     def _size_bytes(self) -> int:
         """Returns the memory of the held replies and of the list of unconfirmed keys."""

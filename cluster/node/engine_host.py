@@ -93,6 +93,7 @@ class NodeEngineHost:
         self._options = options
         self._background = background
         self._converted_ns = self._converted_us = -1
+        self.clock_offset_ms = 0
         self._restart = process.restart
         self.executable = process.executable
         self.config_path = process.config_path
@@ -151,13 +152,18 @@ class NodeEngineHost:
     def stall(self, duration_us: int) -> None:
         self._world.stall(duration_us)
 
+    def set_clock_offset(self, offset_ms: int) -> None:
+        self.clock_offset_ms, clock = offset_ms, self._node.server.clock
+        clock.follow(lambda: self._world.unix_ms() + offset_ms)
+        clock.refresh()
+
     def unix_us(self) -> int:
-        return self._world.unix_us()
+        return self._world.unix_us() + 1000 * self.clock_offset_ms
 
     def unix_us_at(self, stopwatch_ns: int) -> int:
         if stopwatch_ns != self._converted_ns:
             elapsed_us = (self._world.stopwatch_ns() - stopwatch_ns) // 1000
-            self._converted_ns, self._converted_us = stopwatch_ns, self._world.unix_us() - elapsed_us
+            self._converted_ns, self._converted_us = stopwatch_ns, self.unix_us() - elapsed_us
         return self._converted_us
 
     def abort_shutdown(self) -> bool:

@@ -121,6 +121,13 @@ class ServerNode:
         self.info = self._build_info(process)
         if self.cluster is not None:
             self.cluster.shared.start(acl_text)
+        self._offset_clock()
+
+    def _offset_clock(self) -> None:
+        if self.options.debug_clock_offset_ms:
+            if self.options.enable_debug_command == "no":
+                raise StartError("debug-clock-offset-ms needs enable-debug-command")
+            self.engine_host.set_clock_offset(self.options.debug_clock_offset_ms)
 
     def _build_server(self) -> Server:
         is_sharded = self.options.cluster_enabled and not self.options.cluster_unsharded

@@ -96,6 +96,8 @@ class Host(Protocol):
     config_path: str
     os_name: str
     startup: Startup
+    clock_offset_ms: int
+    """How far the clock that commands see is ahead of the real time."""
 
     def log(self, level: str, text: str) -> None:
         """Writes a log line. `level` is debug, verbose, notice or warning."""
@@ -110,6 +112,8 @@ class Host(Protocol):
 
     def release_memory(self) -> None:
         """Returns freed memory to the operating system."""
+
+    def set_clock_offset(self, offset_ms: int) -> None: ...
 
     def unix_us(self) -> int:
         """Returns the wall-clock time in microseconds, for TIME."""

@@ -127,6 +127,9 @@ class Runner(Protocol):
     def propagate(self, database: int, argv: list[bytes]) -> None:
         """Sends a write that is not part of a request to the replicas and the AOF."""
 
+    def run_due_work(self) -> None:
+        """Expires all that is due and ends the waits that have timed out, without leaving any to the cron."""
+
     def retry_soon(self) -> None:
         """Retries postponed requests in the next event loop iteration, for example after CLIENT UNPAUSE."""
 

@@ -121,6 +121,14 @@ class Waiters:
                     del self._queues[db_key]
                     self._alarms.pop(db_key, None)
 
+    def shorten_timeouts(self, by_ms: int) -> None:
+        """Changes only the timeouts that clients have given, as for BLPOP and WAIT."""
+        for waiter in list(self._deadlines.values()):
+            if waiter.reason in (WaitReason.KEYS, WaitReason.REPLICAS):
+                del self._deadlines[waiter.deadline_ms, waiter.number]
+                waiter.deadline_ms = max(1, waiter.deadline_ms - by_ms)
+                self._deadlines[waiter.deadline_ms, waiter.number] = waiter
+
     def free_unused_memory(self) -> None:
         shrink_sparse(self._queues, self._alarms, self.ready)
 

@@ -87,6 +87,7 @@ STARLING_ONLY = frozenset(
     )
 )
 """The directives that Redis does not have."""
+CLOCK_OFFSET_MAX_MS = 10**13
 
 
 def _shard_count(shards: int) -> str | None:
@@ -239,6 +240,8 @@ class Directives:
     """Allow CONFIG SET to change `dir` and `dbfilename`."""
     enable_debug_command = Choice("no", "no yes local", immutable=True)
     """Allow the DEBUG command. `local` means only for local clients."""
+    debug_clock_offset_ms = Integer(0, 0, CLOCK_OFFSET_MAX_MS, immutable=True)
+    """For tests: start with the clock that commands see this far ahead. It needs `enable-debug-command`."""
     enable_module_command = Choice("no", "no yes local", immutable=True)
     """Allow the MODULE command. Starling cannot load modules."""
 

@@ -41,6 +41,10 @@ class Clock:
         self.now_ms = self._unix_ms()
         return self.now_ms
 
+    def follow(self, unix_ms: Callable[[], int]) -> None:
+        """Replaces the source of the Unix time."""
+        self._unix_ms = unix_ms
+
     def save(self) -> tuple[int, int]:
         """Returns the cached times for restore(), so that no time passes for an interrupted command."""
         return self.now_ms, self._monotonic_ms

@@ -52,6 +52,9 @@ cdef class Clock:
         self.now_ms = read_ns(CLOCK_REALTIME) // 1_000_000 if self._is_system_clock else self._unix_ms()
         return self.now_ms
 
+    def follow(self, unix_ms):
+        self._unix_ms, self._is_system_clock = unix_ms, False
+
     def save(self):
         return self.now_ms, self._monotonic_ms
 

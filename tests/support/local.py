@@ -74,6 +74,7 @@ class QuietHost:
     """
 
     run_id = "0" * 40
+    clock_offset_ms = 0
     pid = 1
     executable = "starling"
     config_path = ""

@@ -12,7 +12,7 @@ from typing import Final
 from starling.cluster.commands.arguments import positive, strtod
 from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.keys.objects import encoding, references
-from starling.cluster.commands.server import debug_faults, debug_layout
+from starling.cluster.commands.server import debug_clock, debug_faults, debug_layout
 from starling.cluster.commands.server.debug_protocol import REPLIES, sample
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -240,6 +240,7 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[Callable[[Context, Sequence[bytes]], Reply
     b"ASSERT": (debug_faults.panic, 0, _ANY),
     b"CHANGE-REPL-ID": (_change_replication_id, 0, 0),
     b"CLIENT-EVICTION": (debug_layout.client_buckets, 0, 0),
+    b"CLOCK-OFFSET": (debug_clock.clock_offset, 1, 1),
     b"CLUSTERLINK": (debug_faults.kill_links, 3, 3),
     b"CONFIG-REWRITE-FORCE-ALL": (debug_faults.rewrite_config, 0, 0),
     b"CRASH-AND-RECOVER": (debug_faults.crash_and_recover, 0, _ANY),
@@ -284,6 +285,7 @@ _HELP: Final = {
     "ASSERT": "Crash.",
     "CHANGE-REPL-ID": "Generate a new replication ID.",
     "CLIENT-EVICTION": "Show the clients grouped by memory usage.",
+    "CLOCK-OFFSET <milliseconds>": "Put the clock that commands see this far ahead of the real time.",
     "CLUSTERLINK KILL <to|from|all> <node-id>": "Close the cluster bus TCP links to or from a node.",
     "CONFIG-REWRITE-FORCE-ALL": "Run CONFIG REWRITE and include directives with default values.",
     "CRASH-AND-RECOVER [<milliseconds>]": "Crash and restart after a delay.",

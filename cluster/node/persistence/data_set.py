@@ -109,7 +109,7 @@ class DataSet:
         # deletion.
         keeps_expired = self._starts_as_replica() or self.server.options.appendonly
         try:
-            yield from self.rdb.load(alive_at_ms=0 if keeps_expired else self.world.unix_ms())
+            yield from self.rdb.load(alive_at_ms=0 if keeps_expired else self.server.host.unix_us() // 1000)
         except LoadError as error:
             raise LoadError(f"Fatal error loading the DB: {error}. Exiting.") from error
         self._folder.delete_history()
@@ -335,7 +335,7 @@ class DataSet:
             return failure
         if saves and self.engine.is_mid_request():
             self.engine.after_request(self.rdb.write)  # This file has only a part of the transaction.
-        alive_at_ms = self.world.unix_ms() if self.server.databases[0].deletes_expired else 0
+        alive_at_ms = self.server.host.unix_us() // 1000 if self.server.databases[0].deletes_expired else 0
         failure = self._load_blocking(
             self.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False), flushes=flushes
         )

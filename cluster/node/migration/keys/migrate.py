@@ -276,7 +276,7 @@ class Transfer:
             return encode_command([b"RESTORE-ASKING", *args])
         if entry is None:
             return b""
-        ttl_ms = max(1, entry.expire_ms - self._host.world.unix_ms()) if entry.expire_ms else 0
+        ttl_ms = max(1, entry.expire_ms - self._host.server.host.unix_us() // 1000) if entry.expire_ms else 0
         version = self._target.version
         if (
             version is not None
