@@ -1,6 +1,6 @@
 """The entry point of the `starling` command.
 
-`starling node` starts a node directly. All other subcommands are in tools/subcommands.py.
+`starling node` starts a node directly. All other subcommands are listed in tools/subcommand_table.py.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 from starling.ctrl_c import interruptible
 
@@ -33,13 +33,21 @@ def main(argv: list[str] | None = None) -> int:
             from starling.cluster.node.process import main as node_main
 
         return node_main(args[1:])
-    return interruptible(lambda: _run_subcommand(args))
+    if args in (["--version"], ["-v"]):  # Importing typer would take most of the time.
+        from starling.tools.version import print_version
+
+        print_version()
+        return 0
+    return interruptible(lambda: _run_subcommand(args, owns_process=argv is None))
 
 
-def _run_subcommand(args: list[str]) -> int:
-    from starling.tools.subcommands import run
+def _run_subcommand(args: list[str], *, owns_process: bool) -> int:
+    # In another program's process, freezing would keep that program's garbage forever.
+    with _long_lived_objects() if owns_process else nullcontext():
+        from starling.tools.subcommands import load, run
 
-    return run(args)
+        root = load(args)
+    return run(args, root)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ from starling.cluster.spec.version import STARLING_VERSION
 from starling.tools import command_table
 from starling.tools.admin.access import access
 from starling.tools.admin.health.reference import findings_page
+from starling.tools.subcommand_table import SUBCOMMANDS
 from starling.tools.subcommands import application
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
@@ -145,7 +146,7 @@ def _values(option: kinds.Option[Any]) -> str:
 def subcommands() -> dict[str, Any]:
     """Returns the subcommands of `starling` by name. Their classes are private to typer, hence `Any`."""
     root: Any = typer.main.get_command(application(with_simulator=True))
-    return dict(root.commands)
+    return {name: root.commands[name] for name in SUBCOMMANDS}
 
 
 def cli_page() -> str:

@@ -1,39 +1,30 @@
-"""The typer application behind `starling`. It collects the subcommands of each package in tools."""
+"""The typer application behind `starling`. It imports a subcommand only to run it."""
 
 from __future__ import annotations
 
 import logging
-import platform
 from importlib import import_module
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 
-from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
-from starling.hot_path import IS_COMPILED
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.nodes.preflight import with_directive
 from starling.tools.admin.urls import redacted
-from starling.tools.output import print_error
+from starling.tools.subcommand_table import GROUPS, SUBCOMMANDS
+from starling.tools.version import print_version
 
-_MODULES = (
-    "up.subcommands",
-    "admin.autopilot.subcommands",
-    "admin.subcommands",
-    "admin.settings.subcommands",
-    "backup.subcommands",
-    "top.subcommands",
-    "dashboard.subcommands",
-    "bench.subcommands",
-    "chaos.subcommands",
-    "check_files",
-)
-"""The modules that have subcommands in their `app`, in the order of the help."""
 _SIM = "Simulate clusters deterministically, running the production code on virtual time."
 
 
 class _Subcommands(TyperGroup):
+    def format_commands(self, _ctx: Any, formatter: Any) -> None:
+        width = max(map(len, SUBCOMMANDS))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(each.name.ljust(width), each.summary) for each in group])
+
     def invoke(self, ctx: Any) -> Any:
         """Keeps passwords out of typer's usage errors, which quote a misplaced argument."""
         try:
@@ -47,17 +38,22 @@ class _Subcommands(TyperGroup):
             raise
 
 
+def _print_error(line: str) -> None:
+    # Import here, because `starling --help` does not need Rich.
+    from starling.tools.output import print_error
+
+    print_error(redacted(line))
+
+
 def _print_notes(error: BaseException) -> None:
     for note in getattr(error, "__notes__", ()):
         if note not in str(error):
-            print_error(redacted(note))
+            _print_error(note)
 
 
 def _print_version(is_wanted: bool) -> None:
     if is_wanted:
-        build = "compiled" if IS_COMPILED else "pure-Python"
-        details = f"{build} build, Python {platform.python_version()}, compatible with Redis {REDIS_VERSION}"
-        print(f"starling {STARLING_VERSION} ({details})")
+        print_version()
         raise typer.Exit
 
 
@@ -73,14 +69,7 @@ def options(
 
 
 def node() -> None:
-    """An empty command that lists `node` in `starling --help`. tools/cli.py starts the node itself, without
-    loading this module.
-    """
-
-
-def _app_of(module: str) -> typer.Typer:
-    app: typer.Typer = import_module(f"starling.tools.{module}").app
-    return app
+    """Run one node. It takes the same arguments as redis-server."""
 
 
 def _without_subcommands() -> typer.Typer:
@@ -97,44 +86,58 @@ def _without_subcommands() -> typer.Typer:
     )
 
 
+def _add(app: typer.Typer, name: str) -> None:
+    """Imports a subcommand, and adds it without the others of its module, which take time to build."""
+    if (module := SUBCOMMANDS[name].module) is None:
+        app.command()(node)
+        return
+    source: typer.Typer = import_module(f"starling.tools.{module}").app
+    if name == "sim":
+        app.add_typer(source, name=name, help=_SIM)
+    app.registered_groups += [group for group in source.registered_groups if group.name == name]
+    app.registered_commands += [
+        command
+        for command in source.registered_commands
+        if (command.name or getattr(command.callback, "__name__", "")) == name
+    ]
+
+
 def application(*, with_simulator: bool = False) -> typer.Typer:
-    """Returns all subcommands. `sim` is a placeholder by default, because it imports the whole server."""
+    """Loads all subcommands. It leaves out `sim` by default, because that imports the whole server."""
     app = _without_subcommands()
-    app.command(help="Run one node. It takes the same arguments as redis-server.")(node)
-    for module in _MODULES:
-        app.add_typer(_app_of(module))
-    app.add_typer(_app_of("sim.subcommands") if with_simulator else typer.Typer(), name="sim", help=_SIM)
+    for name in SUBCOMMANDS:
+        if with_simulator or name != "sim":
+            _add(app, name)
     return app
 
 
-def _application_for(name: str) -> typer.Typer:
-    """Returns only the subcommand `name` if there is one. Loading all would slow down the start."""
+def load(args: list[str]) -> TyperGroup:
+    """Returns the `starling` command with only the subcommand that `args` names."""
     app = _without_subcommands()
-    for each in map(_app_of, _MODULES):
-        app.registered_groups = [group for group in each.registered_groups if group.name == name]
-        app.registered_commands = [
-            command
-            for command in each.registered_commands
-            if (command.name or getattr(command.callback, "__name__", "")) == name
-        ]
-        if app.registered_groups or app.registered_commands:
-            return app
-    return application(with_simulator=name == "sim")
+    if (name := next((arg for arg in args if not arg.startswith("-")), "")) in SUBCOMMANDS:
+        _add(app, name)
+    root = typer.main.get_group(app)
+    for other in SUBCOMMANDS:  # Typer needs the names to suggest one after a typo.
+        root.commands.setdefault(other, TyperCommand(other))
+    return root
 
 
-def run(args: list[str]) -> int:
-    """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr."""
-    app = _application_for(args[0] if args else "")
+def run(args: list[str], root: TyperGroup | None = None) -> int:
+    """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr.
+
+    `root` is the result of load(args), if the caller already has it.
+    """
+    root = root or load(args)
     # Silence redis-py, which logs every failed attempt, dozens per second, and would bury the output.
     logging.getLogger("redis").addHandler(logging.NullHandler())
     try:
-        app(args=args, prog_name="starling")
+        root(args=args, prog_name="starling")
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 0
     except KeyboardInterrupt:
         return 130
     except (AdminError, OSError) as error:
-        print_error(redacted(with_directive(f"starling: {error}")))
+        _print_error(with_directive(f"starling: {error}"))
         _print_notes(error)
         return 1
     return 0

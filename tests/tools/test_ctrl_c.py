@@ -51,11 +51,11 @@ def command(folder, setup, line, name="starling"):
     [
         ("at_import('starling.hot_path')", "--version"),
         ("at_import('starling.cluster.node.process')", "node --version"),
-        ("at_import('typer')", "--version"),
-        ("at_import('typer', in_finalizer)", "--version"),
-        ("at_import('typer', lambda: with_cleanup(press))", "--version"),
-        ("at_import('typer', lambda: with_cleanup(threading.Lock().release))", "--version"),
-        ("at_import('typer', lambda: with_cleanup(threading.Thread(target=[].pop).start))", "--version"),
+        ("at_import('typer')", "--help"),
+        ("at_import('typer', in_finalizer)", "--help"),
+        ("at_import('typer', lambda: with_cleanup(press))", "--help"),
+        ("at_import('typer', lambda: with_cleanup(threading.Lock().release))", "--help"),
+        ("at_import('typer', lambda: with_cleanup(threading.Thread(target=[].pop).start))", "--help"),
         ("atexit.register(press)", "--version"),
     ],
 )
@@ -65,7 +65,7 @@ def test_ctrl_c_prints_nothing(tmp_path, setup, line):
 
 
 def test_a_bug_keeps_its_traceback(tmp_path):
-    done = subprocess.run(command(tmp_path, "at_import('typer', [].pop)", "-v"), capture_output=True)
+    done = subprocess.run(command(tmp_path, "at_import('typer', [].pop)", "-h"), capture_output=True)
     assert b"IndexError" in done.stderr
 
 

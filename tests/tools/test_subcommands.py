@@ -1,37 +1,80 @@
 from __future__ import annotations
 
+import re
 import sys
+from importlib import import_module
 
 import pytest
+import typer
 
+from starling.hot_path import PACKAGE
 from starling.tools.admin.client import AdminError
 from starling.tools.cli import main
+from starling.tools.subcommand_table import GROUPS, SUBCOMMANDS
+from starling.tools.subcommands import load
 from tests.support.process import output_of
 
-SUBCOMMANDS = ["up", "down", "node", "create", "check", "info", "fix", "reshard", "rebalance"]
-SUBCOMMANDS += ["add-node", "del-node", "failover", "call", "events", "top", "bench", "chaos", "sim"]
-SUBCOMMANDS += ["config", "acl", "function"]
+MODULES = {f"starling.tools.{each.module}" for each in SUBCOMMANDS.values() if each.module}
 
 
-def test_help_lists_every_subcommand(starling) -> None:
-    text = starling("--help").out
-    for subcommand in SUBCOMMANDS:
-        assert f" {subcommand} " in text
+@pytest.mark.slow
+def test_the_table_agrees_with_the_declared_subcommands() -> None:
+    tools = PACKAGE / "tools"
+    declared = [("node", None)]
+    for path in tools.rglob("*.py"):
+        if "\napp = typer.Typer(" in path.read_text():
+            module = ".".join(path.relative_to(tools).with_suffix("").parts)
+            app = import_module(f"starling.tools.{module}").app
+            names = ["sim"] if module == "sim.subcommands" else typer.main.get_group(app).commands
+            declared += [(name, module) for name in names]
+    assert sorted(declared) == sorted((each.name, each.module) for group in GROUPS.values() for each in group)
+
+
+def test_help_has_one_complete_line_for_each_subcommand(starling, monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    text = re.sub(" +", " ", starling("--help").out)
+    for title, group in GROUPS.items():
+        assert f"{title}:\n" + "".join(f" {each.name} {each.summary}\n" for each in group) in text
+
+
+@pytest.mark.slow
+def test_each_subcommand_loads_and_no_nested_summary_is_cut_off(starling, monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    for name in SUBCOMMANDS.keys() - {"node"}:
+        assert load([name]).commands[name].help
+        for line in starling(name, "--help").out.partition("\nCommands:\n")[2].splitlines():
+            assert re.fullmatch(r"  \S.*[^.]\.", line)
+
+
+def test_a_typo_gets_a_suggestion(starling) -> None:
+    assert "Did you mean 'status'?" in starling("stauts", code=2).err
+
+
+def test_a_subcommand_may_follow_two_dashes(starling) -> None:
+    assert "is not an address" in starling("--", "check", "nonsense", code=1).err
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("args", "unused"),
     [
-        (["--help"], {"starling.tools.sim.subcommands", "textual"}),
-        (["check", "--help"], {"starling.tools.bench"}),
+        (["--version"], {"typer", "rich"}),
+        (["--help"], {"rich"}),
+        (["stauts"], {"rich"}),
+        (["status", "--help"], {"rich.table", "psutil"}),
+        (["status", "nonsense"], {"rich.table", "psutil"}),
+        (["check", "--help"], {"starling.cluster.session", "psutil"}),
+        (["config", "--help"], {"psutil"}),
+        (["backup", "--help"], {"psutil"}),
     ],
 )
 def test_only_what_a_subcommand_needs_is_imported(args: list[str], unused: set[str]) -> None:
-    program = f"import sys; from starling.tools.cli import main; main({args}); print(*sys.modules)"
-    modules = {*output_of(sys.executable, "-c", program).split()}
-    assert "starling.tools.admin.subcommands" in modules
-    assert not {"starling.cluster.server", *unused} & modules
+    program = "import sys; from starling.tools.cli import main; main(); print(); print(*sys.modules)"
+    modules = {*output_of(sys.executable, "-c", program, *args).splitlines()[-1].split()}
+    assert "starling.tools.cli" in modules
+    own = {f"starling.tools.{each.module}" for each in SUBCOMMANDS.values() if each.name == args[0]}
+    assert modules & MODULES == own
+    assert not {"starling.cluster.server", "starling.cluster.core", "textual", "redis", *unused} & modules
 
 
 @pytest.mark.parametrize("args", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]])

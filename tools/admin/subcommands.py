@@ -5,7 +5,6 @@ This module only parses arguments and prints results; the other modules of the p
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from functools import partial
@@ -29,12 +28,12 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
+from starling.tools.admin.common.arguments import EntryNode, Yes, confirm
 from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.progress import progress
 from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.units import counted, parse_bytes
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
-from starling.tools.admin.data_check.run import check_data
 from starling.tools.admin.health.findings import Severity, worst
 from starling.tools.admin.health.output import check_lines
 from starling.tools.admin.health.reading import read_findings
@@ -66,13 +65,6 @@ from starling.tools.output import out, print_error, say
 
 app = typer.Typer()
 
-EntryNode = Annotated[
-    str,
-    typer.Argument(
-        metavar="HOST:PORT", help="Any node of the cluster, also as a redis:// URL.", show_default=False
-    ),
-]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 MoveMethod = Annotated[
     Method,
     typer.Option(help="Move slots atomically or key by key. `auto` moves them atomically if both nodes can."),
@@ -104,16 +96,6 @@ def _connect(where: str, access: Access, timeout_s: float = 5.0, *, allows_error
     return Cluster(
         parse_address(where), access, timeout_s=timeout_s, report=print_error, allows_errors=allows_errors
     )
-
-
-def confirm(question: str, yes: bool) -> None:
-    """Asks for confirmation. Raises AdminError if the user declines or stdin is not a terminal."""
-    if yes:
-        return
-    if not sys.stdin.isatty():
-        raise AdminError("cannot ask for confirmation without a terminal; pass --yes to continue")
-    if not typer.confirm(question):
-        raise AdminError("nothing was changed")
 
 
 def _require_healthy(cluster: Cluster) -> None:
@@ -164,6 +146,9 @@ def check(
     compared.
     """
     if data or repair:
+        # Import here, because it loads parts of the server that the other subcommands do not need.
+        from starling.tools.admin.data_check.run import check_data
+
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
     with closing(Client(parse_address(where), access)) as client:
         with suppress(ServerError):  # This waits while the node loads its data. A BUSY one is a finding.

@@ -17,9 +17,9 @@ import typer
 
 from starling.tools.admin.access import other_server, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address
+from starling.tools.admin.common.arguments import Yes, confirm
 from starling.tools.admin.common.interrupts import handled
 from starling.tools.admin.nodes.preflight import DeniedError, with_directive
-from starling.tools.admin.subcommands import Yes, confirm
 from starling.tools.backup.layout import Nodes
 from starling.tools.output import print_error, say
 

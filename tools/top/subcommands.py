@@ -10,8 +10,8 @@ import typer
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.client import Access, AdminError, Client, parse_address
+from starling.tools.admin.common.arguments import EntryNode
 from starling.tools.admin.common.interrupts import handled
-from starling.tools.admin.subcommands import EntryNode
 
 app = typer.Typer()
 

@@ -19,11 +19,11 @@ from starling.tools.admin.autopilot.control import NODE_TIMEOUT_S, Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
 from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import Access, Address, AdminError, Client, parse_address, show
+from starling.tools.admin.common.arguments import EntryNode
 from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.admin.health.autopilot import undo_drain, withdrawals
 from starling.tools.admin.health.waiting import Faults
-from starling.tools.admin.subcommands import EntryNode
 from starling.tools.output import print_error, say
 
 app = typer.Typer()

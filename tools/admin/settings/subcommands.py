@@ -13,6 +13,7 @@ import typer
 
 from starling.tools.admin.access import checked_password, read_secret, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address, show
+from starling.tools.admin.common.arguments import EntryNode
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.health.files import file_findings
 from starling.tools.admin.health.findings import Severity, worst
@@ -41,7 +42,6 @@ from starling.tools.admin.settings.values import (
     some_nodes,
     title,
 )
-from starling.tools.admin.subcommands import EntryNode
 from starling.tools.admin.verbatim import VerbatimCommand
 from starling.tools.output import print_error, say
 
@@ -101,7 +101,7 @@ def config_set(
     )
 
 
-@config.command("unset")
+@config.command("unset", short_help="Return directives to each node's own value or to the default.")
 @with_access
 def config_unset(
     where: EntryNode,
@@ -179,7 +179,7 @@ def config_get(
             print_error(f"[WARNING] {name} {NOT_STORED}.")
 
 
-@config.command("diff")
+@config.command("diff", short_help="Show the directives, users and function libraries that differ.")
 @with_access
 def config_diff(
     where: EntryNode,

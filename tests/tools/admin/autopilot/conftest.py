@@ -27,7 +27,9 @@ def starling(capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
         cluster: SimCluster, line: str, meanwhile: Callable[[], None] = lambda: None, code: int | None = None
     ) -> Result:
         codes: list[int] = []
-        SimProcess(cluster, "10.0.9.1", lambda _: codes.append(subcommands.run(shlex.split(line))))
+        args = shlex.split(line)
+        root = subcommands.load(args)  # A module imported within the process would start on real time.
+        SimProcess(cluster, "10.0.9.1", lambda _: codes.append(subcommands.run(args, root)))
         meanwhile()
         cluster.until(lambda: bool(codes), 300_000)
         result = Result(codes[0], *capsys.readouterr())
