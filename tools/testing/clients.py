@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class _Use(NamedTuple):
     """An async client that has connected in an event loop."""
 
-    owner: Clients
+    owner: AppClients
     client: AsyncRedis | AsyncRedisCluster
     loop: asyncio.AbstractEventLoop
 
@@ -26,7 +26,7 @@ _closers: dict[_Use, AsyncGenerator[None]] = {}
 """Keeps the generators alive: a loop refers to them weakly, and may outlive the server or cluster."""
 
 
-class Clients:
+class AppClients:
     """The clients of one server or cluster. `options` are passed to from_url()."""
 
     def __init__(self) -> None:

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from functools import partial
 
+from starling.cluster.spec.directives import CLOCK_OFFSET_MAX_MS
 from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 from starling.tools.testing.options import Options
-
-_OFFSET_MAX_MS = 10**13
-"""The most that DEBUG CLOCK-OFFSET accepts."""
-_TICK_S = 0.002
 
 
 class Clock:
@@ -40,10 +36,8 @@ class Clock:
             raise MisuseError(f"advance() needs Starling's own nodes, but `server` is {server}")
         if self._options.directives.get("enable-debug-command", "").lower() == "no":
             raise MisuseError("advance() needs enable-debug-command local or yes, but it is set to no")
-        step_ms = _milliseconds(seconds, _OFFSET_MAX_MS - self.offset_ms)
+        step_ms = _milliseconds(seconds, CLOCK_OFFSET_MAX_MS - self.offset_ms)
         self._send(nodes)  # If a node refuses, it does so before any clock has moved.
-        # A key lives through the last millisecond of its TTL, and a test may have set it in this millisecond.
-        time.sleep(_TICK_S)
         self.offset_ms += step_ms
         self._send(nodes)
 

@@ -26,7 +26,7 @@ from starling.tools.admin.monitoring.timeline import Observation
 from starling.tools.admin.nodes import topology
 from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
 from starling.tools.testing.autopilot import Autopilot
-from starling.tools.testing.clients import Clients
+from starling.tools.testing.clients import AppClients
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import (
     NodeView,
@@ -79,7 +79,7 @@ class RunningCluster:
         """The network faults currently in effect."""
         self._access = access
         self._ca_file = ca_file
-        self._clients = Clients()
+        self._clients = AppClients()
         self._cut_off: set[Node] = set()
         """The nodes that a partition separates from the majority of the voters."""
         self.autopilot = Autopilot(self._reachable, access, self.event_log.note)

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from starling.tools.admin.client import Access, AdminError
-from starling.tools.testing.clients import Clients
+from starling.tools.testing.clients import AppClients
 from starling.tools.testing.clock import Clock
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import MisuseError, Node
@@ -71,7 +71,7 @@ class Server:
         self._command = shlex.split(options.server) or NODE_COMMAND
         self._workspace = Workspace(folder, "node.log")
         self._node: Node | None = None
-        self._clients = Clients()
+        self._clients = AppClients()
         self._clock = Clock(options)
         self.tls: TlsFiles | None = None
         """The certificate files, once a node with TLS has been started."""

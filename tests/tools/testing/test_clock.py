@@ -91,7 +91,13 @@ def test_nodes_that_cannot_advance_say_why(tmp_path: Path) -> None:
         assert days_ahead(server) == {0}
 
 
-@pytest.mark.parametrize("shape", [{"replicas": 1, "write_acks": 0}, {"unsharded": True, "tls": True}])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        {"replicas": 1, "write_acks": 0},
+        pytest.param({"unsharded": True, "tls": True}, marks=pytest.mark.release),
+    ],
+)
 def test_replicas_have_applied_the_expiries_and_no_primary_changes(shape: dict) -> None:
     with Cluster(node_timeout_ms=5000, cluster_settle_ms=500, **shape) as cluster:
         client, primaries = cluster.client(), cluster.primaries()

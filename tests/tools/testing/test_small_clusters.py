@@ -1,12 +1,11 @@
 """Clusters of one or two primaries."""
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from starling.testing import AdminError, Cluster, Options
+from starling.tools.cli import main
 
 pytestmark = pytest.mark.e2e
 
@@ -56,9 +55,12 @@ def test_a_self_managing_cluster_needs_three_primaries(option: dict) -> None:
         Options(primaries=2, **option)
 
 
-def test_chaos_runs_a_scenario_but_no_random_faults(tmp_path: Path) -> None:
+def test_chaos_runs_a_scenario_but_no_random_faults(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     scenario = tmp_path / "pause.txt"
     scenario.write_text("pause primary 1\nheal\n")
-    chaos = [Path(sys.executable).with_name("starling"), "chaos", "--primaries", "1", "--replicas", "0"]
-    subprocess.run([*chaos, "--scenario", scenario], check=True)
-    assert b"random faults need 3 primaries" in subprocess.run(chaos, capture_output=True, check=False).stderr
+    chaos = ["chaos", "--primaries", "1", "--replicas", "0"]
+    assert main([*chaos, "--scenario", str(scenario)]) == 0
+    assert main(chaos) == 1
+    assert "random faults need 3 primaries" in capsys.readouterr().err
