@@ -24,7 +24,7 @@ def test_directives_and_spares_make_the_cluster_managed():
     assert not Options(directives={"cluster-shards": 0}).managed
     with pytest.raises(ValueError, match="primaries contradicts cluster-shards"):
         Options(primaries=5, directives=shape)
-    with pytest.raises(ValueError, match="primaries must be an integer of at least 3"):
+    with pytest.raises(ValueError, match="primaries must be an integer of at least 1"):
         Options(directives={"cluster-shards": "many"})
 
 
