@@ -20,6 +20,7 @@ import pytest
 from packaging.requirements import Requirement
 
 import starling
+from tests.support.manual import code_blocks
 from tests.support.process import ROOT, output_of
 
 # The group builds and installs once, not in each worker.
@@ -148,7 +149,7 @@ def files_in(folder: Path) -> dict[str, int]:
 @pytest.mark.parametrize("route", [from_zip, from_wheel, from_git])
 @pytest.mark.ci_cases(1)
 def test_every_route_installs_the_same_package(install: Callable[[Route], Path], route: Route) -> None:
-    """The files and entry points are identical, so the slow test below needs to use only one route."""
+    """The files and entry points are identical, so the slow tests below need to use only one route."""
     packages = site_packages(install(route))
     found = {path.name.split("-")[0] for path in packages.iterdir()}
     assert found == {"starling", "starling_kv", "libraries.pth"}
@@ -176,6 +177,24 @@ def test_it_works_in_a_project_with_packages_of_the_same_names(
     path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
     command = (install(from_zip) / "bin/python", "-m", "pytest", "--basetemp", tmp_path / "temporary")
     assert "6 passed" in run(*command, cwd=tmp_path, PYTHONPATH=path)
+
+
+@pytest.mark.e2e
+@pytest.mark.parametrize("workers", ["2", "0"])
+@pytest.mark.ci_cases(1)
+def test_the_examples_of_the_testing_guide_and_the_readme_pass(
+    install: Callable[[Route], Path], tmp_path: Path, workers: str
+) -> None:
+    """Each example gets its own file, so it must be complete."""
+    python = install(from_zip) / "bin/python"  # pip builds a wheel from the archive, and installs that.
+    text = (ROOT / "README.md").read_text() + (ROOT / "docs/testing.md").read_text()
+    for number, example in enumerate(code_blocks(text, "python")):
+        if "def test_" in example:
+            (tmp_path / f"test_example_{number}.py").write_text(example)
+        else:
+            run(python, "-c", example, cwd=tmp_path)
+    options = ("-n", workers, "--strict-markers", "--basetemp", tmp_path / "temporary")
+    assert f" {text.count('def test_')} passed" in run(python, "-m", "pytest", *options, cwd=tmp_path)
 
 
 def test_an_editable_installation_needs_no_links(tmp_path: Path) -> None:

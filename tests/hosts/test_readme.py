@@ -17,9 +17,10 @@ RUN_BY_CI = "make test"
 
 
 def code_blocks():
-    """Returns the lines of each code block."""
+    """Returns the lines of each shell block. tests/test_package.py runs the Python example."""
     text = (ROOT / "README.md").read_text()
-    return [block.splitlines() for block in re.findall(r"```\n(.*?)```", text, re.DOTALL)]
+    blocks = re.findall(r"```(\w*)\n(.*?)```", text, re.DOTALL)
+    return [block.splitlines() for language, block in blocks if not language]
 
 
 def test_the_commands_run_as_written(network, tmp_path):

@@ -147,7 +147,6 @@ def test_invalid_markers_are_reported_in_one_line(
 
 def test_docs_cover_every_option_and_public_method() -> None:
     docs = Path(__file__).parents[3] / "docs"
-    assert TESTS.split("\n\n")[1] in (docs / "testing.md").read_text()
     page = (docs / "reference/testing.md").read_text()
     for one in fields(Options):
         assert f"| `{one.name}` |" in page

@@ -25,13 +25,12 @@ from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing import server as module
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import start
+from tests.support.manual import code_blocks, section
 
 pytest_plugins = ["pytester"]
 pytestmark = pytest.mark.e2e
 
-EXAMPLES = re.findall(
-    r"```python\n(.*?)```", (Path(__file__).parents[3] / "docs/testing.md").read_text(), re.S
-)
+(PROGRAM,) = code_blocks(section("testing.md", "Inside a Python program"), "python")
 
 
 @pytest.fixture
@@ -61,15 +60,15 @@ def leftovers(temporary: Path) -> str:
 
 
 def test_the_program_in_the_docs_runs_and_leaves_nothing(temporary: Path) -> None:
-    done = subprocess.run([sys.executable, "-W", "error", "-c", EXAMPLES[0]], capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-W", "error", "-c", PROGRAM], capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     assert re.fullmatch(r"(redis://127\.0\.0\.1:\d+\n){2}", done.stdout)
     assert not leftovers(temporary)
 
 
-def test_the_fixture_in_the_docs_gives_each_test_and_worker_its_own_node(pytester: pytest.Pytester) -> None:
-    pytester.makepyfile(f"""import pytest
-{EXAMPLES[1]}
+def test_the_fixture_gives_each_test_and_worker_its_own_node(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("""import pytest
+
 @pytest.mark.parametrize("number", range(3))
 def test_empty(starling_server, number):
     assert starling_server.client().incr("visits") == 1
@@ -77,11 +76,11 @@ def test_empty(starling_server, number):
 def test_failing(starling_server):
     raise ValueError
 
-@pytest.mark.starling(directives={{"maxmemory": "lots"}})
+@pytest.mark.starling(directives={"maxmemory": "lots"})
 def test_not_starting(starling_server): ...
 """)
     result = pytester.runpytest_subprocess("-n", "2", "--strict-markers", "-W", "error", "-p", "no:asyncio")
-    result.assert_outcomes(passed=4, failed=1, errors=1)
+    result.assert_outcomes(passed=3, failed=1, errors=1)
     result.stdout.fnmatch_lines(["could not start the server: *must be a memory value"])
     result.stdout.fnmatch_lines(["*- the log of starling_server -*", "*Ready to accept connections*"])
 
