@@ -61,6 +61,7 @@ STARLING_ONLY = frozenset(
         "cluster-unsharded",
         "cluster-write-acks",
         "cluster-write-acks-timeout-ms",
+        "debug-clock-offset-ms",
         "load-library",
         "repl-backlog-aof-size",
         "masterauth-file",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
@@ -56,6 +57,8 @@ class Clock:
         for node in nodes:
             try:
                 if node.is_running:
+                    with suppress(AdminError):  # Reconnects if the test has killed this connection.
+                        node.admin.call("PING")
                     when_loaded(partial(node.admin.call, "DEBUG", "CLOCK-OFFSET", self.offset_ms))
             except ServerError as error:
                 raise AdminError(f"cannot move the clock of {node}: {error.reply}") from error

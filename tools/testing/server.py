@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import socket
 from collections.abc import Mapping
@@ -133,9 +132,8 @@ class Server:
     def _directives(self, _address: str, port: int) -> Mapping[str, str]:
         found = _DEFAULTS | ({"requirepass": self._password} if self._password else {})
         found |= self._clock.directives()
-        config = NodeDir(self.folder, port).config
-        if config.is_file() and re.search(rb"(?im)^\s*enable-debug-command\s", config.read_bytes()):
-            found.pop("enable-debug-command", None)  # A default must not allow what the user has forbidden.
+        if NodeDir(self.folder, port).config.is_file():
+            found.pop("enable-debug-command", None)  # The file may forbid it, or be rewritten with it.
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
         return found | self._settings

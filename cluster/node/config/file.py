@@ -202,6 +202,7 @@ def rewritten(text: str, options: ServerOptions, *, include_defaults: bool = Fal
         else []
         for name, option in DIRECTIVES.items()
     }
+    wanted["debug-clock-offset-ms"] = []  # A later run would start in the future, and expire keys early.
     if options.cluster_enabled:
         # The primary is recorded in nodes.conf, and cluster mode refuses to start with this directive.
         wanted["replicaof"] = []

@@ -130,3 +130,17 @@ def test_absent_and_new_nodes_catch_up() -> None:
         until("the expiry to reach all replicas", lambda: stored_keys(*cluster.nodes) == 0)
         cluster.reset()
         assert days_ahead(*cluster.nodes) == {0}
+
+
+def test_a_rewritten_config_keeps_neither_the_time_nor_debug(tmp_path):
+    (config := tmp_path / "redis.conf").write_text("maxclients 100\n")
+    with Server(tmp_path) as server:
+        server.client().config_rewrite()
+    assert "debug" not in config.read_text()
+    with Server(tmp_path, enable_debug_command="local") as server:
+        server.client().client_kill_filter(_type="normal")
+        server.advance(DAY)
+        server.restart()
+        server.client().config_rewrite()
+    with Server(tmp_path) as server:
+        assert days_ahead(server) == {0}
