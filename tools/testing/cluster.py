@@ -252,8 +252,13 @@ class Cluster(RunningCluster):
         if self._is_spent or not any(node.pid for node in self.nodes):
             raise MisuseError("the cluster is not started: use it in a `with` block, or call start()")
         self._clock.advance(seconds, self.nodes)
-        self.event_log.note(f"advance the clock to {self._clock.offset_ms / 1000} s ahead")
+        self.event_log.note(f"advance the clock to {self.ahead_s} s ahead")
         wait_replicated(self.nodes, self.faults.connects)
+
+    @property
+    def ahead_s(self) -> float:
+        """How far advance() has moved the clock."""
+        return self._clock.offset_ms / 1000
 
     def wait_ok(self, timeout_s: float = TIMEOUT_S) -> None:
         self._require_majority()

@@ -23,6 +23,7 @@ _OPTIONS = {f"starling_{option.name}": option for option in fields(Options) if o
 _MARKER = "starling"
 _SHARED = "starling_cluster"
 _LOG_LINES = 50
+_STARTED: pytest.StashKey[Cluster] = pytest.StashKey()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -98,13 +99,15 @@ def _started(factory: pytest.TempPathFactory, options: Options) -> Iterator[Clus
 
 @pytest.fixture(scope="session")
 def starling_cluster(
-    starling_options: Options, tmp_path_factory: pytest.TempPathFactory
+    starling_options: Options, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
 ) -> Iterator[Cluster]:
     """A Redis Cluster shared by all tests. Tests may inject faults: it is healed and emptied after each
     one.
     """
     with _started(tmp_path_factory, starling_options) as cluster:
+        pytestconfig.stash[_STARTED] = cluster
         yield cluster
+        del pytestconfig.stash[_STARTED]
 
 
 @pytest.fixture
@@ -167,6 +170,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
     """Resets the shared cluster for the next test, after this test's own fixtures have been torn down."""
     shared = getattr(item, "funcargs", {}).get(_SHARED)
+    started = item.config.stash.get(_STARTED, None)
+    if shared is None and started is not None and started.ahead_s:  # It came from getfixturevalue().
+        shared = started
     try:
         yield
     finally:
