@@ -10,7 +10,7 @@ import pytest
 from tests.hosts.network import PORT, STARLING, Host, Network
 from tests.support.waiting import until
 
-PAGE = Path(__file__).parents[2] / "docs" / "manual-operations.md"
+PAGE = Path(__file__).parents[2] / "docs" / "operations.md"
 
 
 def three(network: Network, *, named: bool = False) -> None:

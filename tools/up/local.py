@@ -395,7 +395,7 @@ class LocalCluster:
             if not file.exists() and not node_dir.saved("include"):
                 raise AdminError(
                     f"{file} is missing, so the node at port {node_dir.port} cannot rejoin the cluster; "
-                    'see "Replace a dead node" in docs/manual-operations.md'
+                    'see "Replace a dead node" in docs/procedures/replace.md'
                 )
 
     def start(self, node_dir: NodeDir, options: Mapping[str, str] | None = None) -> None:

@@ -412,7 +412,7 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
     for member in cluster.absent:
         say(
             f"[WARNING] the member {member.title} does not answer, and its nodes.conf is not in "
-            f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/manual-operations.md'
+            f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/procedures/replace.md'
         )
     _show_unfinished_resize(folder)
     for line in differences(cluster.clients.values()) + too_few_replicas(cluster.entry, cluster.access):
