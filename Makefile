@@ -193,6 +193,7 @@ power-cuts: $(STAMP)
 lint: $(STAMP)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
+	$(BIN)/python -m tests.lint.declarations
 	$(BIN)/mypy --strict
 	$(BIN)/lint-imports
 
