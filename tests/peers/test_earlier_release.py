@@ -42,7 +42,7 @@ def test_data_moves_to_and_from_an_earlier_release(launch: Launch, tmp_path: Pat
     ours.run("SAVE")
     old.load(ours)
     kept = content(ours)
-    if commit == "41037ec":  # See "After a downgrade" in docs/reference/upgrading.md.
+    if commit == "41037ec":  # See "Downgrading to 0.x" in docs/reference/upgrading.md.
         (_, _, producers, _), _ = kept[0, b"idempotent"]
         producers.update(PRODUCER_DEFAULTS)
     assert content(old) == kept
