@@ -66,7 +66,9 @@ def write_section(page: Path, machine: str, new: Sequence[Record], titles: Seque
     rows = _merged(page, BENCHMARK, machine, new, titles)
     current = [each for each in rows if each.starling and not each.outdated]
     main = [each for each in current if each.section in _WHOLE_SECTIONS or _MAIN_ROW.fullmatch(each.row)]
-    worst = records.worst_first(each for each in current if each not in main)[:_WORST]
+    # The workloads already show the startup time, among the fixed costs of a node.
+    others = [each for each in current if each not in main and each.section != SECTIONS["start"].title]
+    worst = records.worst_first(others)[:_WORST]
     parts = [f"{machine}."]
     parts += [comparison(title, [each for each in main if each.section == title]) for title in titles]
     parts.append(comparison("Worst of the other cases", worst, lambda of: f"*{of.section}.* {label(of)}"))

@@ -91,15 +91,16 @@ def paragraphs(records: Sequence[Record]) -> Iterator[str]:
 def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
     select = partial(_select, rows)
     sets = r"deployed:(async|acks):set:\d+"
+    status = select("commands", "info|cluster-.*")
+    others = [each for each in select("commands") if each not in status]
     tables = {
         "Throughput of three nodes": select("deployed", f"{sets}:rate"),
         "CPU time per request on their primary": select("deployed", f"{sets}:primary-cpu"),
-        "Size of their AOF": select("deployed", "deployed:aof-size"),
         "Instructions per request with two replicas": select("instructions", ".*:executed"),
         "CPU time per request in applications": select("mixes") + select("production", "production:all:.*"),
         "CPU time per script call": select("lua"),
-        "CPU time of the commands with the worst ratios": worst_first(select("commands"))[:_SLOWEST],
-        "CPU time of status commands": select("commands", "info|cluster-.*"),
+        "CPU time of status commands": status,
+        "CPU time of other commands, worst ratios": worst_first(others)[:_SLOWEST],
         "Memory per string or element, worst ratios": worst_first(select("shapes"))[:_LARGEST],
         "CPU time of JSON commands": select("json", _MAIN_JSON_ROWS),
         "Memory per JSON document": select("json", r"json\.memory:.*"),
