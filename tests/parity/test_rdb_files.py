@@ -16,9 +16,9 @@ import pytest
 
 from starling.cluster.node.persistence.rdb import PART_BYTES
 from starling.protocol.rdb import codes
+from tests.protocol.rdb.framing import file
 from tests.protocol.rdb.kinds import EVERY_KIND
-from tests.protocol.rdb.test_decode import file
-from tests.protocol.rdb.test_streams import HEAD as ONE_ENTRY
+from tests.protocol.rdb.stream_values import HEAD as ONE_ENTRY
 from tests.support.data_sets import Reader, data_set, differences
 from tests.support.frames import parse_reply
 from tests.support.oracle import to_argv

@@ -20,8 +20,8 @@ from starling.protocol.gossip.codec import MalformedFrame, decode, encode
 from starling.protocol.gossip.messages import Meet
 from starling.tools.sim.cores.cluster import SimNode
 from tests.cluster.core.recorded import formed
+from tests.protocol.gossip.checksums import with_checksum
 from tests.protocol.gossip.strategies import messages
-from tests.protocol.gossip.test_codec import with_checksum
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import struct
-import zlib
 
 import pytest
 from hypothesis import given, settings
@@ -14,17 +12,10 @@ from hypothesis import strategies as st
 from starling.protocol.gossip import codec, slotset
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode, encode, encoded_bytes
+from tests.protocol.gossip.checksums import with_checksum
 from tests.protocol.gossip.strategies import messages, rumors
 
 PROBE = bus.Probe("ab" * 20, 5, 1, 2, 3, 4)
-
-
-def with_checksum(frame: bytes) -> bytes:
-    """Returns an edited bus message with its checksum recomputed, so that the decoder goes on to the other
-    checks.
-    """
-    crc = zlib.crc32(frame[22:], frame[3])
-    return frame[:6] + struct.pack(">I12x", crc) + frame[22:]
 
 
 @given(messages)

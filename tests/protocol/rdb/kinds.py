@@ -2,14 +2,8 @@
 
 from __future__ import annotations
 
-from starling.protocol.rdb.records import (
-    HashRecord,
-    ListRecord,
-    Record,
-    SetRecord,
-    SortedSetRecord,
-)
-from tests.protocol.rdb.test_legacy import ziplist
+from starling.protocol.rdb.records import HashRecord, ListRecord, Record, SetRecord, SortedSetRecord
+from tests.protocol.rdb.framing import ziplist
 
 
 def string(data: bytes) -> bytes:

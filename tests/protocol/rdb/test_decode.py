@@ -6,25 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.checksum import crc64
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload
 from starling.protocol.rdb.errors import BadFooter, CorruptFile, CorruptPayload
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import Record
+from tests.protocol.rdb.framing import file, with_footer
 from tests.protocol.rdb.kinds import EVERY_KIND, string
 from tests.protocol.rdb.values import records
 from tests.support.rdb_files import DatabaseRecord, decode_file, encode_file
-
-
-def with_footer(body: bytes, version: int = 10) -> bytes:
-    data = body + version.to_bytes(2, "little")
-    return data + crc64(data).to_bytes(8, "little")
-
-
-def file(body: bytes, version: int = 10) -> bytes:
-    data = b"REDIS%04d" % version + body + b"\xff"
-    return data + (crc64(data).to_bytes(8, "little") if version >= 5 else b"")
 
 
 @pytest.mark.parametrize(("body", "record"), EVERY_KIND)

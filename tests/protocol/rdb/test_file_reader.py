@@ -12,10 +12,9 @@ from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import FilePart, KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
 from starling.protocol.rdb.stream_node import StreamNode
+from tests.protocol.rdb.framing import file
 from tests.protocol.rdb.kinds import EVERY_KIND
-from tests.protocol.rdb.test_decode import file
-from tests.protocol.rdb.test_stream_node import nodes
-from tests.protocol.rdb.test_streams import record
+from tests.protocol.rdb.stream_values import nodes, record
 from tests.protocol.rdb.values import records
 from tests.support.rdb_files import DatabaseRecord, decode_file, encode_file
 

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
+from tests.protocol.rdb.framing import ziplist
 
 ENTRIES = {
     "026162": b"ab",
@@ -21,22 +22,6 @@ ENTRIES = {
     "d000000080": b"-2147483648",
     "e0" + "ff" * 7 + "7f": b"9223372036854775807",
 }
-
-
-def ziplist(entries: list[str]) -> bytes:
-    body, before, tail = b"", 0, 10
-    for entry in entries:
-        head = bytes((before,)) if before < 254 else b"\xfe" + before.to_bytes(4, "little")
-        tail = 10 + len(body)
-        body += head + bytes.fromhex(entry)
-        before = len(head) + len(entry) // 2
-    return (
-        (11 + len(body)).to_bytes(4, "little")
-        + tail.to_bytes(4, "little")
-        + len(entries).to_bytes(2, "little")
-        + body
-        + b"\xff"
-    )
 
 
 def test_ziplists_are_decoded() -> None:

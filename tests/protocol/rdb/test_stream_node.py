@@ -11,14 +11,7 @@ from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.streams import _read_node, unpack_node
 from starling.protocol.resp.builder import new_builder
 from starling.protocol.stream_id import format_id
-
-halves = st.one_of(st.integers(0, 200), st.integers(0, (1 << 64) - 1))
-ids = st.tuples(halves, halves).map(lambda pair: pair[0] << 64 | pair[1] or 1)
-strings = st.one_of(
-    st.binary(max_size=5), st.integers(-(1 << 63), (1 << 63) - 1).map(lambda value: b"%d" % value),
-    st.integers(0, 5000).map(lambda size: b"x" * size),
-)  # fmt: skip
-names = st.sampled_from([(b"f",), (b"g",), (b"f", b"g"), (b"17", b""), tuple(b"%d" % at for at in range(70))])
+from tests.protocol.rdb.stream_values import nodes
 
 BOUNDARY_BYTES = (
     0,
@@ -45,22 +38,6 @@ BOUNDARY_BYTES = (
 """First bytes of listpack items that lie at the boundaries between encodings."""
 
 Entries = list[tuple[int, tuple[bytes, ...]]]
-
-
-@st.composite
-def nodes(draw: st.DrawFn) -> StreamNode:
-    """Generates stream nodes (blocks of entries) with varying fields. Any entry but the first may be
-    deleted.
-    """
-    sorted_ids = sorted(draw(st.sets(ids, min_size=1, max_size=150 if draw(st.booleans()) else 8)))
-    string, odd = draw(strings), draw(st.integers(0, 1))
-    node = StreamNode(sorted_ids[0], draw(names))
-    for at, id_ in enumerate(sorted_ids):
-        fields = node.names if at % 3 == 0 else draw(names)
-        node.append(
-            id_, tuple(part for name in fields for part in (name, string)), bool(at) and at % 2 == odd
-        )
-    return node
 
 
 def has_exact_size(node: StreamNode, packed: bytes) -> bool:

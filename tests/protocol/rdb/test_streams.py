@@ -12,23 +12,12 @@ from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.packed import join_listpack, listpack_item
-from starling.protocol.rdb.records import RDB_VERSION, StreamConsumerRecord, StreamGroupRecord, StreamRecord
+from starling.protocol.rdb.records import RDB_VERSION, StreamConsumerRecord, StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.streams import unpack_node
-from tests.protocol.rdb.test_decode import with_footer
-from tests.protocol.rdb.test_stream_node import nodes
+from tests.protocol.rdb.framing import with_footer
+from tests.protocol.rdb.stream_values import HEAD, nodes, record
 from tests.support.oracle import Oracle
-
-
-def record(node: StreamNode) -> StreamRecord:
-    ids = [id_ for id_, _ in node.entries()]
-    pending = [(id_, 1000 + at, at) for at, id_ in enumerate(ids[:3])]
-    owned = [StreamConsumerRecord(b"ann", 5, ids[:1]), StreamConsumerRecord(b"bob", 6, ids[1:3])]
-    groups = [
-        StreamGroupRecord(b"g", ids[-1], None, pending, owned),
-        StreamGroupRecord(b"h", 0, 7, [], []),
-    ]
-    return StreamRecord([node], node.live_count, node.last_id, ids[0], 0, node.count, groups)
 
 
 @settings(max_examples=40)
@@ -45,12 +34,6 @@ def test_an_empty_stream_round_trips() -> None:
 def payload_of(kind: int, body: bytes) -> bytes:
     """Returns a DUMP payload with this type and body, and a valid footer."""
     return with_footer(bytes((kind,)) + body, RDB_VERSION)
-
-
-ONE_NODE = join_listpack(list(map(listpack_item, b"1 0 1 f 0 2 0 0 v 4".split())))
-HEAD = (
-    b"\x01" + b"\x10" + (1 << 64).to_bytes(16, "big") + bytes((len(ONE_NODE),)) + ONE_NODE + b"\x01\x01\x00"
-)
 
 
 def test_a_stream_in_the_format_of_redis_5_is_decoded() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from starling.protocol.resp.builder import new_builder
 from starling.protocol.resp.types import NULL_ARRAY, OK, DoubleText, ErrorReply, MapReply, SetReply
-from tests.protocol.resp.test_writer import encoded
+from tests.protocol.resp.encoding import encoded
 
 
 def add_scalar(out, rng):

@@ -24,14 +24,9 @@ from starling.protocol.resp.types import (
     Verbatim,
 )
 from starling.protocol.resp.writer import encode
+from tests.protocol.resp.encoding import encoded
 from tests.support.oracle import Oracle
 from tests.support.peers import NO_PEER
-
-
-def encoded(value: Reply, protocol: int = 2) -> bytes:
-    out = bytearray()
-    encode(value, protocol, out)
-    return bytes(out)
 
 
 @pytest.mark.parametrize(
