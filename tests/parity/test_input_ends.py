@@ -23,8 +23,8 @@ from starling.testing import Cluster, Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import standalone
+from tests.cluster.node.standalone.clients import STANDALONE, unsharded
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.cluster.node.standalone.test_port import STANDALONE, unsharded
 from tests.parity.ports import RealPort, SimulatedPort
 from tests.support.oracle import Oracle
 

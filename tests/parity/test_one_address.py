@@ -10,8 +10,8 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Cluster
 from tests.cluster.node.endpoints import RawClient
+from tests.cluster.node.standalone.clients import STANDALONE
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.cluster.node.standalone.test_port import STANDALONE
 from tests.parity import corrections, drive, test_hashes, test_pubsub
 from tests.parity import draws as st
 from tests.parity.compare import difference

@@ -1,5 +1,10 @@
 """Shortcuts for command tests, which write each request as one string."""
 
+from collections.abc import Callable
+
+import pytest
+
+from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import Local
 
@@ -16,3 +21,9 @@ def prepared(*requests: str) -> Local:
     local.events.clear()
     local.written.clear()
     return local
+
+
+def error_from(read: Callable[[], object]) -> str:
+    with pytest.raises(CommandError) as caught:
+        read()
+    return caught.value.reply.decode()

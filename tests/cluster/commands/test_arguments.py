@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from operator import attrgetter
 
 import pytest
@@ -16,14 +15,8 @@ from starling.cluster.commands.arguments import (
     scan_cursor,
     scan_options,
 )
-from starling.cluster.spec.errors import CommandError
 from starling.protocol.doubles import format_double
-
-
-def error_from(read: Callable[[], object]) -> str:
-    with pytest.raises(CommandError) as caught:
-        read()
-    return caught.value.reply.decode()
+from tests.cluster.commands.preparing import error_from
 
 
 def test_integers_and_their_bounds() -> None:

@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.commands.long_doubles import (
-    add_long_doubles,
-    format_long_double,
-    long_double,
-)
-from tests.cluster.commands.test_arguments import error_from
+from starling.cluster.commands.long_doubles import add_long_doubles, format_long_double, long_double
+from tests.cluster.commands.preparing import error_from
 
 
 @pytest.mark.parametrize(

@@ -175,3 +175,15 @@ def set_flags(core: Core, number: int, **flags: object) -> None:
 
 def fail(core: Core, number: int) -> None:
     set_flags(core, number, failed=True, failed_incarnation=core.peers[node_id(number)].incarnation)
+
+
+def with_id(core: Core, node_id: str) -> Core:
+    """Changes the id of the node under test. Among the spare replicas, the one with the smallest id
+    migrates.
+    """
+    me = core.me
+    del core.peers[me.node_id]
+    me.node_id = node_id
+    core.peers[me.node_id] = me
+    core.members.restore((), {})
+    return core

@@ -10,7 +10,7 @@ from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, S
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
-from tests.cluster.core.membership.test_capabilities import restart_as_41037ec
+from tests.cluster.core.membership.old_release import restart_as_41037ec
 from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import node_id
 

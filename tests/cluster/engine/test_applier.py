@@ -4,7 +4,7 @@ from sys import getrefcount
 
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
-from tests.cluster.scripting.test_libraries import library
+from tests.cluster.scripting.sources import library
 from tests.support.engine_harness import EngineHarness
 from tests.support.local import Local
 

@@ -4,13 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.engine.harnesses import call_taking
 from tests.support.engine_harness import EngineHarness
-
-
-def call_taking(harness: EngineHarness, usec: int, *argv: str) -> None:
-    harness.stopwatch.step_usec = usec
-    harness.call(*argv)
-    harness.stopwatch.step_usec = 0
 
 
 def test_slowlog_and_the_latency_monitor_have_separate_thresholds(harness: EngineHarness) -> None:

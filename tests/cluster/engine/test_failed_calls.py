@@ -4,12 +4,11 @@ import pytest
 
 from starling.cluster.store.keyspace import Keyspace
 from starling.extending import CommandError, Hash, List, Set, SortedSet
-from starling.hot_path import IS_COMPILED
-from tests.cluster.engine.test_library_commands import Pair, content
+from tests.cluster.engine.custom_command import Pair, content
+from tests.cluster.engine.failures import fail_once, needs_patching
 from tests.support.engine_harness import Client
 
 LARGEST = 2**63 - 1
-needs_patching = pytest.mark.skipif(IS_COMPILED, reason="compiled methods cannot be replaced")
 
 
 @pytest.fixture
@@ -19,18 +18,6 @@ def pair():
     made.call("SET", "number", 7)
     made.replicate()
     return made
-
-
-def fail_once(monkeypatch, owner, method, skipped=0, error=MemoryError):
-    """Makes a method raise an error once, after `skipped` successful calls."""
-    real, failures = getattr(owner, method), iter([False] * skipped + [True])
-
-    def call(*args):
-        if next(failures, False):
-            raise error
-        return real(*args)
-
-    monkeypatch.setattr(owner, method, call)
 
 
 @pytest.mark.parametrize("key", ["missing", "number", "s"])

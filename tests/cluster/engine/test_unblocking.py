@@ -8,7 +8,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.settings import Settings
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, NO_REPLY, NULL_ARRAY
-from tests.cluster.engine.test_checks import clustered
+from tests.cluster.engine.harnesses import clustered
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 NOT_SERVED = b"CLUSTERDOWN Hash slot not served"

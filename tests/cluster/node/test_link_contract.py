@@ -18,7 +18,7 @@ from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.loops import Recorder, run_until
-from tests.cluster.node.os.test_tls import options
+from tests.cluster.node.os.tls_options import options
 from tests.support.platforms import needs_pollrdhup
 
 

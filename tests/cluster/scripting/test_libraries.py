@@ -7,11 +7,8 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.scripting.libraries import Libraries, LibraryError
+from tests.cluster.scripting.sources import library
 from tests.support.local import Local
-
-
-def library(name: str, function: str = "") -> bytes:
-    return f"#!lua name={name}\nredis.register_function('{function or name}', function() end)".encode()
 
 
 @pytest.fixture

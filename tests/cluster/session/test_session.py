@@ -1,12 +1,8 @@
 from __future__ import annotations
 
-from starling.cluster.session.session import Session
 from starling.protocol.resp.types import OK, Reply
+from tests.cluster.session.unconnected import session
 from tests.support.late_replies import LateReplies
-
-
-def session() -> Session:
-    return Session(1, "127.0.0.1:1", "127.0.0.1:2", lambda _: None, lambda: None, 0)
 
 
 def test_finish_delivers_the_deferred_reply() -> None:

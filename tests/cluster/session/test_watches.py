@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.session.watches import Watches
-from tests.cluster.session.test_session import session
+from tests.cluster.session.unconnected import session
 
 
 def test_a_change_breaks_the_watch_of_that_key_only() -> None:

@@ -14,14 +14,13 @@ from starling.cluster.session.session import Kind
 from starling.cluster.store import dump
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.rdb import versions
-from starling.protocol.rdb.encode import dump_payload, write_key_metadata
+from starling.protocol.rdb.encode import write_key_metadata
 from starling.protocol.rdb.errors import CorruptFile
-from starling.protocol.rdb.records import StreamRecord
-from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.writer import Writer
 from starling.protocol.resp.types import ErrorReply
-from starling.protocol.stream_id import make_id, parse_id
+from starling.protocol.stream_id import parse_id
 from tests.cluster.store.loading import load
+from tests.cluster.store.payloads import stream
 from tests.parity.drive import FIRST_SEED, specs
 from tests.parity.test_payloads import damaged
 from tests.support import extremes
@@ -148,16 +147,6 @@ def test_an_accepted_value_works_and_is_saved_again(type_name: str) -> None:
             error.add_note(f"STARLING_PARITY_SEED={seed}")
             raise
     assert accepted > count // 5
-
-
-def stream(*nodes: list[int], added: int = 9) -> bytes:
-    """Returns the payload of a stream with these ids in its nodes. A negative id is a deleted entry."""
-    made = [StreamNode(make_id(abs(ids[0]), 0), (b"f",)) for ids in nodes]
-    for node, ids in zip(made, nodes, strict=True):
-        for ms in ids:
-            node.append(make_id(abs(ms), 0), (b"f", b"v"), ms < 0)
-    live = [make_id(ms, 0) for ids in nodes for ms in ids if ms > 0]
-    return dump_payload(StreamRecord(made, len(live), max(live), min(live), 0, added, []))
 
 
 def delivered(node: Node) -> list[bytes]:

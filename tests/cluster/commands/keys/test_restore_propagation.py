@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.replication.primary import Replica
 from starling.cluster.session.session import Kind
 from starling.protocol.rdb import versions
-from tests.cluster.store.test_accepted_values import stream
+from tests.cluster.store.payloads import stream
 from tests.support.local import Local
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply, Reply, Verbatim
-from tests.cluster.engine.test_executor import call_taking
+from tests.cluster.engine.harnesses import call_taking
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from tests.cluster.commands.streams.test_nack import delivered
+from tests.cluster.commands.streams.pending import delivered
 from tests.support.local import NOW_MS, Local
 
 

@@ -4,20 +4,11 @@ import pytest
 
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.cluster.commands.preparing import run
+from tests.cluster.commands.streams.pending import delivered
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
 INT64_MAX = (1 << 63) - 1
-
-
-def delivered(to: Local | None = None) -> Local:
-    """Returns a node where consumer "ann" has entries 1-1 to 3-1 pending."""
-    local = to or Local()
-    for n in (1, 2, 3):
-        local.call("XADD", "s", f"{n}-1", "f", f"v{n}")
-    local.call("XGROUP", "CREATE", "s", "g", 0)
-    local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
-    return local
 
 
 def listed(local: Local) -> Reply:

@@ -18,7 +18,8 @@ from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import SyncRecord
 from starling.protocol.position import Content, DataReport, Position
-from tests.cluster.core.failover.test_election import candidate, in_election
+from tests.cluster.core.failover.elections import candidate, in_election
+from tests.cluster.core.failover.records import R2, R3, primary, propose
 from tests.cluster.core.single_core import (
     add_member,
     deliver,
@@ -31,26 +32,6 @@ from tests.cluster.core.single_core import (
     sent,
     tick,
 )
-
-R2, R3 = node_id(2), node_id(3)
-
-
-def primary() -> Core:
-    """Returns a primary with members 2 and 3 as its replicas. Members 4 and 5 are the other primaries."""
-    core = make_core(write_acks=1, epoch=1, slots=range(10))
-    add_member(core, 4, slots=range(100, 200), epoch=4)
-    add_member(core, 5, slots=range(200, 300), epoch=5)
-    for number in (2, 3):
-        add_member(core, number)
-        core.peers[node_id(number)].is_replica = True
-        core.peers[node_id(number)].primary_id = core.me.node_id
-    return core
-
-
-def propose(core: Core, *members: str) -> SyncRecord:
-    requests = sent(execute(core, ProposeInSync(members)), bus.InSync)
-    assert len(requests) == 2
-    return requests[0].message.record
 
 
 def answer(

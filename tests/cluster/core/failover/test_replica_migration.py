@@ -16,6 +16,7 @@ from tests.cluster.core.single_core import (
     node_id,
     run,
     set_flags,
+    with_id,
 )
 
 FIRST, LAST = "0" * 40, "f" * 40
@@ -32,18 +33,6 @@ def spare(**settings: Any) -> Core:
         add_member(core, number, of=of)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     execute(core, link_status(core, 5, True, 0))
-    return core
-
-
-def with_id(core: Core, node_id: str) -> Core:
-    """Changes the id of the node under test. Among the spare replicas, the one with the smallest id
-    migrates.
-    """
-    me = core.me
-    del core.peers[me.node_id]
-    me.node_id = node_id
-    core.peers[me.node_id] = me
-    core.members.restore((), {})
     return core
 
 

@@ -13,9 +13,8 @@ from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.voter_messages import VoterState
-from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, voter
-from tests.cluster.core.failover.test_in_sync import R2, primary, propose
-from tests.cluster.core.failover.test_sync_records import is_stored, record, send_record
+from tests.cluster.core.failover.elections import SLOTS, ask, candidate, voter
+from tests.cluster.core.failover.records import R2, is_stored, primary, propose, record, send_record
 from tests.cluster.core.single_core import (
     add_member,
     deliver,

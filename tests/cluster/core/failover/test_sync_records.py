@@ -8,14 +8,15 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, FailoverCommand, ProposeInSync, Reset
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Effect, Persist
+from starling.cluster.core.effects import Persist
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.records_text import from_text, to_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import SyncRecord
-from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, in_election, lose_primary, voter
+from tests.cluster.core.failover.elections import SLOTS, ask, candidate, in_election, lose_primary, voter
+from tests.cluster.core.failover.records import is_stored, record, send_record
 from tests.cluster.core.recorded import RecordedCluster, formed
 from tests.cluster.core.single_core import (
     add_member,
@@ -27,19 +28,6 @@ from tests.cluster.core.single_core import (
     saves_before_sending,
     sent,
 )
-
-
-def record(number: int, *members: int, epoch: int = 2, version: int = 1, fence: int = 0) -> SyncRecord:
-    return SyncRecord(node_id(number), epoch, version, fence, tuple(node_id(each) for each in members))
-
-
-def send_record(core: Core, number: int, sync_record: SyncRecord) -> list[Effect]:
-    return deliver(core, number, bus.InSync(node_id(number), 0, sync_record))
-
-
-def is_stored(effects: list[Effect]) -> bool:
-    (answer,) = sent(effects, bus.InSyncAck)
-    return answer.message.stored
 
 
 def test_a_replica_that_the_record_leaves_out_gets_no_vote() -> None:

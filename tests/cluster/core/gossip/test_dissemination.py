@@ -34,7 +34,6 @@ from starling.protocol.gossip.messages import (
     fact_key,
 )
 from starling.tools.sim.cores.cluster import SimNode
-from tests.cluster.core.failover.test_replica_migration import with_id
 from tests.cluster.core.recorded import RecordedCluster, formed, loaded
 from tests.cluster.core.single_core import (
     add_member,
@@ -45,6 +44,7 @@ from tests.cluster.core.single_core import (
     rumor,
     sent,
     tick,
+    with_id,
 )
 
 pytestmark = pytest.mark.slow

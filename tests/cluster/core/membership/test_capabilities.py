@@ -6,9 +6,6 @@ tests/e2e/test_upgrade.py tests this against a real old release.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
-from itertools import count
-from unittest.mock import Mock
 
 import pytest
 
@@ -16,28 +13,11 @@ from starling.cluster.core.membership.capabilities import BATCH, BATCH_PERIOD_MS
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
+from tests.cluster.core.membership.old_release import restart_as_41037ec
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent, skip_id_check
+from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent
 
 pytestmark = pytest.mark.slow
-
-
-def restart_as_41037ec(cluster, name):
-    """Restarts a node so that it behaves like the oldest supported Starling release (commit 41037ec).
-
-    That release never asks for other nodes' features, numbers its probes from 1, and answers such a query
-    like any other gossip message.
-    """
-    core = cluster.restart(name).core
-    skip_id_check(core)
-    for peer in core.members.others:
-        core._components.capabilities.forget(peer.node_id)
-    core._components.capabilities = Mock(receive_query=core._components.gossip.receive_rumors)
-    core._components.membership._listener = replace(
-        core._components.membership._listener, member_changed=Mock()
-    )
-    numbers, make_probe = count(1), core._components.prober._message
-    core._components.prober._message = lambda peer: replace(make_probe(peer), number=next(numbers))
 
 
 def seen(cluster, name):

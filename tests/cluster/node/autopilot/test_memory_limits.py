@@ -4,7 +4,7 @@ import pytest
 
 from starling.protocol.gossip.usage import Metric, Move
 from tests.cluster.node.autopilot.balancing import Balancing
-from tests.cluster.node.migration.atomic.test_memory import MB, fill_cache, limit_cgroup
+from tests.cluster.node.migration.atomic.memory_limits import MB, fill_cache, limit_cgroup
 
 
 @pytest.mark.parametrize(

@@ -8,32 +8,11 @@ import pytest
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.admin.autopilot.status import parse_status
 from starling.tools.sim.nodes.world import SimDisk
+from tests.cluster.node.autopilot.stability import stable, until_stable
 from tests.cluster.node.replication.shard import KEY
-from tests.cluster.node.replication.unsharded import Unsharded
 from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
-
-
-def is_stable(cluster):
-    core = cluster.owner().node.core
-    status = parse_status(cluster.owner().call("CLUSTER", "AUTOPILOT", "STATUS"))
-    return status.is_stable and len(core.voters.ids) == core.management.config.shape.size
-
-
-def until_stable(cluster):
-    for _ in range(200):
-        if is_stable(cluster):
-            return
-        cluster.run(200)
-    raise TimeoutError(cluster.owner().node.core.autopilot.reason)
-
-
-def stable(count=3, **settings):
-    cluster = Unsharded(count, **settings)
-    cluster.write()
-    until_stable(cluster)
-    return cluster
 
 
 def test_three_voters_become_five_and_three_again_one_at_a_time():

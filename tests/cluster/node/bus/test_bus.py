@@ -18,7 +18,7 @@ from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, BusPair, count_links, large_view, probe
 from tests.cluster.node.loops import run_until
-from tests.cluster.node.os.test_tls import options
+from tests.cluster.node.os.tls_options import options
 from tests.cluster.node.single import HOST, SingleNode
 from tests.support.certificates import Certificates
 

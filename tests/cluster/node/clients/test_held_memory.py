@@ -3,7 +3,7 @@
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.standalone.test_port import Client, unsharded
+from tests.cluster.node.standalone.clients import Client, unsharded
 
 pytestmark = pytest.mark.slow
 

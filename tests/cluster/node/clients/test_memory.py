@@ -4,15 +4,10 @@ import pytest
 
 from starling.cluster.session.session import SESSION_BYTES
 from starling.protocol.resp.primitives import encode_command
-from tests.cluster.node.simulated import info_fields
-from tests.cluster.node.single import RawClient, SingleNode
+from tests.cluster.node.clients.info_field import info
+from tests.cluster.node.single import SingleNode
 
 HALF_A_REQUEST = b"*2\r\n$4\r\nECHO\r\n$400000\r\n" + b"x" * 200_000
-
-
-def info(raw: RawClient, field: str) -> str:
-    """Returns the value of an INFO field."""
-    return info_fields(raw.send(b"INFO EVERYTHING\r\n"))[field]
 
 
 def test_no_client_is_evicted_without_a_limit(single: SingleNode) -> None:

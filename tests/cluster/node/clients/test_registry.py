@@ -3,7 +3,7 @@
 from collections import Counter
 
 from starling.cluster.session.session import SESSION_BYTES, Connection
-from tests.cluster.node.clients.test_memory import info
+from tests.cluster.node.clients.info_field import info
 from tests.cluster.node.single import SingleNode
 
 

@@ -9,8 +9,8 @@ from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
 from tests.cluster.node.bus.bus_pair import BusPair, large_view, probe
 from tests.cluster.node.single import PORT, SingleNode
-from tests.cluster.node.standalone.test_port import BUS, STANDALONE, Client
-from tests.cluster.node.standalone.test_sentinel import READS, SENTINEL, address, address_of, monitored
+from tests.cluster.node.standalone.clients import BUS, STANDALONE, Client
+from tests.cluster.node.standalone.sentinels import READS, SENTINEL, address, address_of, monitored
 from tests.e2e.test_standalone_port import dial
 
 pytestmark = pytest.mark.slow

@@ -3,7 +3,7 @@
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
-from tests.cluster.node.lifecycle.test_health import (
+from tests.cluster.node.lifecycle.sickness import (
     await_owner,
     fail_saves,
     health,

@@ -4,6 +4,14 @@ import pytest
 
 from starling.cluster.core.admin_commands import PlannedFailover
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from tests.cluster.node.lifecycle.sickness import (
+    await_owner,
+    fail_saves,
+    health,
+    repair,
+    set_priority,
+    sharded,
+)
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import set_fault
@@ -11,43 +19,9 @@ from tests.cluster.node.simulated import set_fault
 pytestmark = pytest.mark.slow
 
 
-def sharded(**settings):
-    return Shard(replicas=2, **{"cluster_sick_failover": "yes"} | settings)
-
-
-def health(host):
-    return host.call("CLUSTER", "INFO").split(b"cluster_node_health:")[1].split()[0].decode()
-
-
-def fail_saves(cluster, *hosts):
-    for host in hosts:
-        host.disk.errors.fail("EIO", ["child"])
-        host.call("CONFIG", "SET", "save", "3600 1")
-        host.call("BGSAVE")
-    cluster.until(lambda: all(host.node.server.save_failed for host in hosts), 2000)
-    cluster.run(200)
-
-
-def repair(host):
-    host.disk.fault = None
-    host.disk.errors.clear()
-
-
 def by_id(cluster):
     """The replicas in the order in which they stand for election if all else is equal."""
     return sorted(cluster.replicas, key=lambda host: host.node.core.me.node_id)
-
-
-def await_owner(cluster, hosts, timeout_ms):
-    cluster.until(lambda: any(each.world.alive and each.node.core.me.owned for each in hosts), timeout_ms)
-    cluster.run(1500)
-    cluster.write()
-    assert cluster.owner() in hosts
-
-
-def set_priority(cluster, host, priority):
-    assert host.call("CONFIG", "SET", "slave-priority", str(priority)) == b"OK"
-    cluster.run(50)
 
 
 @pytest.mark.parametrize("kind", [Unsharded, sharded])

@@ -2,24 +2,16 @@
 
 import pytest
 
-from starling.protocol.data_state import DataState
+from tests.cluster.node.lifecycle.sickness import COUNTER, ENDLESS, SETTINGS, await_replacement
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import config_set
 
 pytestmark = pytest.mark.slow
 
-COUNTER = "{06S}counter"
-ENDLESS = ("EVAL", "redis.call('INCR', KEYS[1]) while true do end", "1", COUNTER)
-SETTINGS = {"cluster_sick_failover": "yes", "cluster_script_timeout_ms": "500"}
-
 
 def is_running(host):
     return host.node.server.scripting.is_suspended
-
-
-def await_replacement(cluster, host, timeout_ms=5000):
-    cluster.until(lambda: host.node.replication.data.state is DataState.TORN, timeout_ms)
 
 
 def assert_no_trace(cluster):

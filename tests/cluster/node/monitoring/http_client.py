@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from prometheus_client.parser import text_string_to_metric_families
 
+from starling.cluster.node.monitoring.metrics import exposition
+from starling.cluster.server.server import Server
 from tests.cluster.node.single import SingleNode
 
 METRICS_PORT = 9121
@@ -45,3 +47,7 @@ def key(name: str, **labels: str) -> Key:
     labels.
     """
     return name, frozenset(labels.items())
+
+
+def scrape(server: Server) -> dict[Key, float]:
+    return values(b"".join(exposition(server)).decode())

@@ -6,7 +6,6 @@ import json
 import re
 from collections.abc import Iterator
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import yaml
@@ -16,8 +15,8 @@ from starling.cluster.node.monitoring.metrics import exposition
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import formed_cluster
 from tests.support.managed import coordinator_of, stable_cluster
+from tests.support.manual import DOCS
 
-DOCS = Path(__file__).parents[4] / "docs"
 REFERENCE = (DOCS / "reference/monitoring.md").read_text()
 DASHBOARD = json.loads((DOCS / "grafana-dashboard.json").read_text())
 NAME = re.compile(r"\b(?:redis|starling)_[a-z_]+")

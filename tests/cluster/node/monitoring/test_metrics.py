@@ -1,15 +1,10 @@
 from __future__ import annotations
 
 from starling.cluster.node.monitoring.metrics import SAMPLES_PER_CHUNK, exposition
-from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
-from tests.cluster.node.monitoring.http_client import Key, key, values
+from tests.cluster.node.monitoring.http_client import key, scrape
 from tests.cluster.node.simulated import formed_cluster
 from tests.cluster.node.single import RawClient, SingleNode
-
-
-def scrape(server: Server) -> dict[Key, float]:
-    return values(b"".join(exposition(server)).decode())
 
 
 def test_command_key_and_error_counters_are_exported(single: SingleNode, raw: RawClient) -> None:

@@ -7,7 +7,7 @@ from starling.protocol.data_state import DataEvent
 from starling.protocol.history import Offer
 from starling.protocol.position import Position
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.lifecycle.test_health import fail_saves, repair
+from tests.cluster.node.lifecycle.sickness import fail_saves, repair
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import formed_cluster, restart

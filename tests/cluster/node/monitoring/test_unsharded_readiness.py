@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.tools.sim.nodes.world import SimDisk
-from tests.cluster.node.autopilot.test_unsharded import stable
+from tests.cluster.node.autopilot.stability import stable
 
 pytestmark = pytest.mark.slow
 

@@ -11,19 +11,9 @@ import pytest
 from starling.cluster.node.os.tls import load_contexts
 from starling.cluster.node.world import TlsError
 from starling.cluster.spec.options import ServerOptions
+from tests.cluster.node.os.tls_options import options
 from tests.support.certificates import PASSWORD, Certificates
 from tests.support.oracle import SERVER
-
-
-def options(certificates: Certificates, **changes: str) -> ServerOptions:
-    """Returns options with the test certificates configured. `changes` overrides directives; "" clears
-    one.
-    """
-    made = ServerOptions()
-    settings = certificates.options() | {name.replace("_", "-"): value for name, value in changes.items()}
-    for name, value in settings.items():
-        made.set(name, [value])
-    return made
 
 
 def test_tls_auth_clients_affects_only_the_client_context(certificates: Certificates) -> None:

@@ -12,7 +12,7 @@ from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.world import Link
 from starling.tools.admin.access import tls_context
 from tests.cluster.node.loops import Recorder, run_until
-from tests.cluster.node.os.test_tls import options
+from tests.cluster.node.os.tls_options import options
 from tests.support.certificates import Certificates
 
 LARGE = b"0123456789abcdef" * (1 << 20)

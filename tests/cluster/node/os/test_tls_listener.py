@@ -12,7 +12,7 @@ from starling.cluster.node.os.memory import HANDSHAKE_BYTES_MAX, HANDSHAKE_OWN_B
 from starling.cluster.node.os.world import OsWorld
 from starling.tools.up.certificates import Identity
 from tests.cluster.node.loops import Recorder, run_until
-from tests.cluster.node.os.test_tls import options
+from tests.cluster.node.os.tls_options import options
 from tests.support.certificates import Certificates
 
 PARTIAL_HELLO = b"\x16\x03"

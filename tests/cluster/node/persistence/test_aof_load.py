@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.aof import AofReader
-from tests.cluster.node.replication.test_replicas import keys
+from tests.cluster.node.replication.pairs import keys
 from tests.cluster.node.single import SingleNode
 
 pytestmark = pytest.mark.slow

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cluster.node.migration.atomic.test_memory import MB, limit_cgroup
+from tests.cluster.node.migration.atomic.memory_limits import MB, limit_cgroup
 from tests.cluster.node.migration.moving import OTHER_SLOT, Moving
 from tests.cluster.node.simulated import logged, standalone
 

@@ -7,6 +7,7 @@ from tests.cluster.node.simulated import Cluster, crash_all, is_error, start_all
 KEY = "{06S}list"  # This key hashes to slot 0.
 TIMEOUT_MS = 3000
 AOF = {"appendonly": "yes", "appendfsync": "always"}
+ASYNC = {"appendonly": "yes", "cluster_write_acks": "0"}
 
 
 class Shard(Cluster):

@@ -9,7 +9,7 @@ from starling.protocol.aof_trailers import TRAILER, parse_trailer, run_header
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.cli import main
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.replication.test_aof_resync import Nodes, append_unsynced, edit, increments
+from tests.cluster.node.replication.aof_files import Nodes, append_unsynced, edit, increments
 from tests.cluster.node.simulated import logged, standalone, start_all
 
 pytestmark = pytest.mark.slow

@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.cluster.node.replication.test_failover import pair
-from tests.cluster.node.replication.test_replicas import caught_up, keys
+from tests.cluster.node.replication.pairs import caught_up, keys, pair
 from tests.cluster.node.simulated import formed_cluster, restart, synced_pair
 
 

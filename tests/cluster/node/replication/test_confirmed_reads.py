@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.spec.command import COMMANDS, command
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.standalone.test_port import Client, unsharded
+from tests.cluster.node.standalone.clients import Client, unsharded
 
 pytestmark = pytest.mark.slow
 

@@ -11,10 +11,9 @@ from starling.cluster.node.engine_host import NodeEngineHost
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.store.keyspace import Keyspace
 from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
-from tests.cluster.engine.test_failed_calls import fail_once, needs_patching
+from tests.cluster.engine.failures import fail_once, needs_patching
 from tests.cluster.node.endpoints import Raw
-from tests.cluster.node.replication.test_failover import pair
-from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
+from tests.cluster.node.replication.pairs import caught_up, keys, pair, start_replica
 from tests.cluster.node.simulated import formed_cluster, restart, standalone
 
 

@@ -1,21 +1,13 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
-from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
-from tests.cluster.node.simulated import logged, standalone
+from starling.tools.sim.nodes.cluster import PORT, SimHost
+from tests.cluster.node.replication.pairs import caught_up, keys, pair
+from tests.cluster.node.simulated import logged
 
 
 def state(host: SimHost) -> str:
     return host.node.server.primary_side.failover_state
-
-
-def pair(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
-    cluster, (one, two) = standalone(2, enable_debug_command="yes", **settings)
-    one.call("SET", "before", "1")
-    start_replica(cluster, two, one)
-    cluster.until(lambda: one.call("WAIT", "1", "10") == 1, 10_000)
-    return cluster, one, two
 
 
 def test_failover_swaps_roles_without_a_full_sync() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.admin.monitoring.timeline import Timeline, describe_event, parse_observation
-from tests.cluster.node.replication.test_fast_failover import TIMEOUT_MS, fast, kill_and_time
+from tests.cluster.node.replication.fast_failover import TIMEOUT_MS, fast, kill_and_time
 
 pytestmark = pytest.mark.slow
 

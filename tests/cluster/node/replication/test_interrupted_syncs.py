@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.core.admin_commands import Reset
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.lifecycle.test_stuck_scripts import ENDLESS, SETTINGS, await_replacement
+from tests.cluster.node.lifecycle.sickness import ENDLESS, SETTINGS, await_replacement
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import standalone

@@ -7,27 +7,13 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.gossip.messages import Vote
+from tests.cluster.node.replication.outages import lose_primary_while_another_shard_is_stopped, obstacle
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
-from tests.cluster.node.simulated import crash_all, info_fields, is_error, owns_slots
+from tests.cluster.node.simulated import crash_all, is_error, owns_slots
 
 pytestmark = pytest.mark.slow
 
 IN_DOUBT = "{06S}in-doubt"
-
-
-def obstacle(host):
-    return info_fields(host.call("CLUSTER", "INFO")).get("cluster_failover_blocked")
-
-
-def lose_primary_while_another_shard_is_stopped(shard):
-    shard.write()
-    stopped = shard.hosts[1::3]
-    shard.primary.crash()
-    for host in stopped:
-        host.world.pause()
-    shard.run(20 * TIMEOUT_MS)
-    for host in stopped:
-        host.world.resume()
 
 
 def test_an_in_sync_replica_is_elected_however_old_its_data_is():

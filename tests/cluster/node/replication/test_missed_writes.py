@@ -2,10 +2,8 @@
 
 import pytest
 
-from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
-from tests.cluster.node.replication.test_liveness import obstacle
-from tests.cluster.node.replication.test_planned_stops import terminate
-from tests.cluster.node.replication.test_power_cuts import ASYNC
+from tests.cluster.node.replication.outages import obstacle, terminate
+from tests.cluster.node.replication.shard import ASYNC, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import break_link, config_set
 

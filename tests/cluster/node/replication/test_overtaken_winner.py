@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.node.replication.outages import shut_down
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
-from tests.cluster.node.replication.test_restart import shut_down
 from tests.cluster.node.simulated import config_set, is_error
 
 pytestmark = pytest.mark.slow

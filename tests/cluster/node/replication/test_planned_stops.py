@@ -1,20 +1,12 @@
 """Tests that cluster-fast-failover loses nothing when nodes are stopped on purpose and started again."""
 
-from functools import partial
-
 import pytest
 
+from tests.cluster.node.replication.fast_failover import events, fast
+from tests.cluster.node.replication.outages import terminate
 from tests.cluster.node.replication.shard import AOF, KEY
-from tests.cluster.node.replication.test_fast_failover import events, fast
 
 pytestmark = pytest.mark.slow
-
-
-def terminate(shard, *hosts, failover, gap_ms=0):
-    for host in hosts:
-        host.world.run(partial(host.node.shutdown, save=True, now=False, force=False, failover=failover))
-        shard.run(gap_ms)
-    shard.until(lambda: not any(host.world.alive for host in hosts), 60_000)
 
 
 @pytest.mark.parametrize("acks", [0, 1])

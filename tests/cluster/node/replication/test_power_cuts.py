@@ -9,16 +9,14 @@ from dataclasses import replace
 import pytest
 
 from starling.protocol.gossip.capabilities import Capability
-from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
-from tests.cluster.node.replication.test_liveness import obstacle
-from tests.cluster.node.replication.test_restart import shut_down
+from tests.cluster.node.replication.outages import obstacle, shut_down
+from tests.cluster.node.replication.shard import AOF, ASYNC, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import config_set, crash_all, set_fault, start_all
 
 pytestmark = pytest.mark.slow
 
 DURABLE = AOF | {"cluster_write_acks": "1"}
-ASYNC = {"appendonly": "yes", "cluster_write_acks": "0"}
 in_both_modes = pytest.mark.parametrize("settings", [DURABLE, ASYNC], ids=["acks", "async"])
 
 

@@ -7,7 +7,7 @@ import pytest
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.node.endpoints import Connection
-from tests.cluster.node.replication.test_replicas import start_replica
+from tests.cluster.node.replication.pairs import start_replica
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import break_link, config_set
 

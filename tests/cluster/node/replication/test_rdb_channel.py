@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.node.persistence.loading import Loading
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.world import SimChild
-from tests.cluster.node.replication.test_replicas import caught_up, start_replica
+from tests.cluster.node.replication.pairs import caught_up, start_replica
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import logged, standalone
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import as_dict
+from tests.cluster.node.replication.outages import UNKNOWN, WRONG_TYPE, replicate
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, is_down
 from tests.cluster.node.simulated import info_fields
 
@@ -56,16 +56,6 @@ def test_a_replica_stays_listed_while_it_reconnects():
     shard.primary.crash()
     shard.run(500)
     assert is_listed(shard.hosts[1], shard.replica)
-
-
-UNKNOWN = (b"ARSET", b"{06S}array", b"0", b"x")
-WRONG_TYPE = (b"INCR", KEY.encode())
-
-
-def replicate(shard, argv):
-    """Makes the primary send a command that the replica cannot apply."""
-    shard.primary.node.replication.feed(encode_command(list(argv)))
-    shard.run(200)
 
 
 def info(host):

@@ -4,31 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.server import ServerNode
-from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.node.endpoints import Raw
+from tests.cluster.node.replication.pairs import caught_up, keys, start_replica
 from tests.cluster.node.simulated import logged, standalone
 from tests.cluster.node.single import RawClient, SingleNode
 
 EOF_PREFIX = b"$EOF:"
-
-
-def start_replica(cluster: SimCluster, host: SimHost, primary: SimHost) -> None:
-    assert host.call("REPLICAOF", primary.host, str(PORT)) == b"OK"
-    cluster.until(lambda: host.node.server.replica_side.link_up, 20_000)
-
-
-def caught_up(one: SimHost, other: SimHost) -> bool:
-    ours, theirs = one.node.replication, other.node.replication
-    return (ours.id, ours.offset) == (theirs.id, theirs.offset)
-
-
-def keys(node: ServerNode) -> set[bytes]:
-    return {key for database in node.server.databases for key in Keyspace.keys(database)}
 
 
 def test_a_replica_receives_existing_data_and_later_writes() -> None:

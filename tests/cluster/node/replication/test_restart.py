@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.node.replication.outages import shut_down
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, data_files, is_down, put_files
 
 pytestmark = pytest.mark.slow
 
 with_and_without_acks = pytest.mark.parametrize("acks", ["0", "1"])
-
-
-def shut_down(shard, host, *args):
-    shard.send(host.host, "SHUTDOWN", *args)
-    shard.until(lambda: not host.world.alive, 15_000)
 
 
 @with_and_without_acks

@@ -13,7 +13,7 @@ from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.endpoints import FakeServer
-from tests.cluster.node.replication.test_replicas import keys
+from tests.cluster.node.replication.pairs import keys
 from tests.cluster.node.single import SingleNode
 from tests.support.rdb_files import DatabaseRecord, encode_file
 

@@ -8,8 +8,8 @@ from starling.cluster.node.replication.sync_sender import UNSENT_BYTES_PAUSE
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.network import SimLink
+from tests.cluster.node.replication.pairs import caught_up, keys, start_replica
 from tests.cluster.node.replication.shard import Shard
-from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
 from tests.cluster.node.simulated import logged, standalone
 from tests.cluster.node.single import SingleNode
 from tests.support.rdb_files import decode_file

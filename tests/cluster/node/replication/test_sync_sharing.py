@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.node.replication import sync_sender, sync_sharing
 from starling.tools.sim.nodes import world
 from starling.tools.sim.nodes.network import SimLink
-from tests.cluster.node.replication.test_replicas import keys
+from tests.cluster.node.replication.pairs import keys
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import crash_all, logged, standalone, start_all
 

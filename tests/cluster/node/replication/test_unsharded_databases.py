@@ -9,7 +9,7 @@ from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.core.discovery.seeded import remove
-from tests.cluster.node.autopilot.test_unsharded import until_stable
+from tests.cluster.node.autopilot.stability import until_stable
 from tests.cluster.node.replication.shard import AOF, KEY, data_files, put_files
 from tests.cluster.node.replication.unsharded import Unsharded
 

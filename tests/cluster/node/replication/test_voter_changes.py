@@ -3,7 +3,7 @@
 import pytest
 
 from starling.cluster.core.failover.voter_changes import VoterChanges
-from tests.cluster.node.replication.test_voters import running
+from tests.cluster.node.replication.unsharded import running
 
 
 @pytest.mark.slow

@@ -7,18 +7,11 @@ from starling.protocol.gossip.messages import VoterList
 from starling.protocol.resp.types import OK, ErrorReply
 from starling.tools.sim.nodes.network import Conditions
 from starling.tools.sim.nodes.world import SimDisk
+from tests.cluster.node.replication.fast_failover import events, kill_and_time, reject
 from tests.cluster.node.replication.shard import AOF, KEY
-from tests.cluster.node.replication.test_fast_failover import events, kill_and_time, reject
-from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.replication.unsharded import running
 
 pytestmark = pytest.mark.slow
-
-
-def running(count=3, **settings):
-    cluster = Unsharded(count, **settings)
-    cluster.write()
-    cluster.run(1000)
-    return cluster
 
 
 def restart_and_sync(cluster, host):

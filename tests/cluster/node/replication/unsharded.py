@@ -36,3 +36,10 @@ class Unsharded(Shard):
     def _is_settled(self, host):
         me = host.node.core.me
         return super()._is_settled(host) or not (me.is_replica or me.claims)
+
+
+def running(count=3, **settings):
+    cluster = Unsharded(count, **settings)
+    cluster.write()
+    cluster.run(1000)
+    return cluster

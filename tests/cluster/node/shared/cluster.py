@@ -2,7 +2,7 @@
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.standalone.test_port import STANDALONE, Client
+from tests.cluster.node.standalone.clients import STANDALONE, Client
 
 OWN_PORT = 7000
 
@@ -74,3 +74,9 @@ class Sharing(Unsharded):
 
     def _is_settled(self, host):
         return super()._is_settled(host) and not host.node.server.lacks_shared_state
+
+
+def miss(cluster, *change):
+    cluster.replica.crash()
+    cluster.run(5000)
+    assert cluster.share(*change) in (b"OK", 1)

@@ -7,7 +7,7 @@ from starling.cluster.node.engine_host import ProcessInfo
 from starling.cluster.node.server import ServerNode
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import OWN_PORT, Sharing, user
-from tests.cluster.node.standalone.test_port import STANDALONE
+from tests.cluster.node.standalone.clients import STANDALONE
 
 CONF, ACL = "redis.conf", "users.acl"
 _QUICK = {"cluster_node_timeout": "1000", "cluster_replace_after_ms": "1000"}

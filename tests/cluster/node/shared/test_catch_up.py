@@ -3,6 +3,7 @@
 import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from tests.cluster.node.shared.cluster import miss
 
 pytestmark = pytest.mark.slow
 
@@ -11,12 +12,6 @@ def add_host(cluster):
     """Starts a node that can join, but asks its own clients for no password."""
     cluster.changed["masterauth"] = "pw"
     return cluster.add_host()
-
-
-def miss(cluster, *change):
-    cluster.replica.crash()
-    cluster.run(5000)
-    assert cluster.share(*change) in (b"OK", 1)
 
 
 @pytest.mark.parametrize("is_first_change", [False, True])

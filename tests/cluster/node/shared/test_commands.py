@@ -10,7 +10,7 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.client import as_dict
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.shared.cluster import Sharing, differences, user
-from tests.cluster.node.standalone.test_port import Client
+from tests.cluster.node.standalone.clients import Client
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.cluster.node.shared.detached import also_on_a_cluster
-from tests.cluster.node.standalone.test_port import STANDALONE
+from tests.cluster.node.standalone.clients import STANDALONE
 
 pytestmark = pytest.mark.slow  # Each test is quick, but together they take over 5 s.
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.cluster.node.shared.cluster import OWN_PORT, Sharing, differences, user
 from tests.cluster.node.simulated import restart, set_fault
-from tests.cluster.node.standalone.test_port import Client
+from tests.cluster.node.standalone.clients import Client
 from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cluster.node.shared.test_catch_up import miss
+from tests.cluster.node.shared.cluster import miss
 
 pytestmark = pytest.mark.slow
 

@@ -1,8 +1,8 @@
 """A simulated cluster for each way in which a client can reach a key."""
 
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.standalone.clients import Client, unsharded
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.cluster.node.standalone.test_port import Client, unsharded
 
 KINDS = ["own", "standalone", "relayed", "routed", "routed to itself"]
 

@@ -4,9 +4,9 @@ import pytest
 
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.standalone.clients import Client, unsharded
 from tests.cluster.node.standalone.ports import KINDS, Port
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.cluster.node.standalone.test_port import Client, unsharded
 
 pytestmark = pytest.mark.slow
 

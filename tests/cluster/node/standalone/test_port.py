@@ -8,50 +8,15 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.protocol.gossip.envelope import RELAY_LINK
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.endpoints import Connection
-from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import info_fields
+from tests.cluster.node.standalone.clients import BUS, STANDALONE, Client, connect_everywhere, unsharded
 
 pytestmark = pytest.mark.slow
-
-STANDALONE = 6379
-BUS = 17000
-
-
-class Client(Connection):
-    """A client of the standalone port by default. On the bus port, it collects raw bytes in `data`."""
-
-    def __init__(self, cluster, host, port=STANDALONE, source=None):
-        self._is_raw = port == BUS
-        super().__init__(cluster, host, port, source)
-
-    def received(self, data):
-        if self._is_raw:
-            self.data += data
-        else:
-            super().received(data)
-
-    def info(self):
-        return info_fields(self.call("INFO"))
-
-    @property
-    def address(self):
-        return b"%b:%d" % (self.link.local_address[0].encode(), self.link.local_address[1])
-
-
-def unsharded(count=3, **settings):
-    return Unsharded(count, standalone_port=str(STANDALONE), **settings)
 
 
 @pytest.fixture
 def cluster():
     return unsharded()
-
-
-def connect_everywhere(cluster):
-    clients = [Client(cluster, host) for host in cluster.hosts]
-    assert [client.call("PING") for client in clients] == [b"PONG"] * len(clients)
-    return clients
 
 
 def test_every_node_and_a_spare_look_like_one_standalone_primary():

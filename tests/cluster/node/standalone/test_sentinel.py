@@ -6,33 +6,12 @@ from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import as_dict
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.lifecycle.test_health import fail_saves
+from tests.cluster.node.lifecycle.sickness import fail_saves
 from tests.cluster.node.simulated import break_link, config_set, info_fields
-from tests.cluster.node.standalone.test_port import STANDALONE, Client, unsharded
+from tests.cluster.node.standalone.clients import STANDALONE, Client
+from tests.cluster.node.standalone.sentinels import NAME, READS, SENTINEL, address, address_of, ask, monitored
 
 pytestmark = pytest.mark.slow
-
-SENTINEL, READS = 26379, 6380
-NAME = "mymaster"
-
-
-def monitored(count=3, **settings):
-    return unsharded(count, sentinel_port=str(SENTINEL), **settings)
-
-
-def ask(cluster, host, *args):
-    client = Client(cluster, host, SENTINEL)
-    reply = client.call(*args)
-    client.link.close()
-    return reply
-
-
-def address(cluster, host):
-    return ask(cluster, host, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
-
-
-def address_of(host, port=STANDALONE):
-    return [host.host.encode(), b"%d" % port]
 
 
 def listed(cluster, host, *args):

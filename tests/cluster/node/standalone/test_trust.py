@@ -6,7 +6,7 @@ import pytest
 
 from starling.protocol.gossip.envelope import RELAY_LINK
 from tests.cluster.node.simulated import config_set
-from tests.cluster.node.standalone.test_port import BUS, Client, connect_everywhere, unsharded
+from tests.cluster.node.standalone.clients import BUS, Client, connect_everywhere, unsharded
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import pytest
 from starling.cluster.session.acl.grants import Grants
 from starling.cluster.session.acl.rules import find_command
 from starling.cluster.spec.command import COMMANDS
-from tests.cluster.session.acl.test_user import make_user
+from tests.cluster.session.acl.users import make_user
 
 USERS = (
     "+@all ~k* &k*",

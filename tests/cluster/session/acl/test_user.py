@@ -6,13 +6,7 @@ import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.session.acl.rules import RuleError, find_command
 from starling.cluster.session.acl.selector import Reason
 from starling.cluster.session.acl.user import User, hash_of, join_selectors
-
-
-def make_user(rules: str) -> User:
-    user = User(b"ann", all_channels=False)
-    for rule in join_selectors(rules.encode().split()):
-        user.change(rule)
-    return user
+from tests.cluster.session.acl.users import make_user
 
 
 def allowed(user: User, request: str) -> bool:

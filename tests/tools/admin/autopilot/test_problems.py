@@ -10,8 +10,8 @@ from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.tools.admin.client import Client
 from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.replication.outages import lose_primary_while_another_shard_is_stopped
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
-from tests.cluster.node.replication.test_liveness import lose_primary_while_another_shard_is_stopped
 from tests.support.managed import blank_nodes, core_of, stable_cluster, wait_stable
 from tests.tools.admin.autopilot.test_subcommands import FIRST, at
 

@@ -2,8 +2,14 @@
 
 import pytest
 
-from tests.cluster.node.lifecycle.test_health import fail_saves, repair
-from tests.cluster.node.lifecycle.test_stuck_scripts import COUNTER, ENDLESS, SETTINGS, await_replacement
+from tests.cluster.node.lifecycle.sickness import (
+    COUNTER,
+    ENDLESS,
+    SETTINGS,
+    await_replacement,
+    fail_saves,
+    repair,
+)
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.tools.admin.autopilot.test_problems import status_of

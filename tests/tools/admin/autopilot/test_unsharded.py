@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cluster.node.autopilot.test_unsharded import stable
+from tests.cluster.node.autopilot.stability import stable
 from tests.tools.admin.autopilot.test_problems import solve, status_of, takeover
 from tests.tools.admin.autopilot.test_subcommands import FIRST, at
 

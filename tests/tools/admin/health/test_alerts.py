@@ -10,13 +10,13 @@ import yaml
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.tools.admin.health.findings import Severity
 from starling.tools.admin.health.reference import declared_kinds
-from tests.cluster.node.lifecycle.test_health import fail_saves
-from tests.cluster.node.monitoring.test_documented import DOCS
-from tests.cluster.node.monitoring.test_metrics import scrape
+from tests.cluster.node.lifecycle.sickness import fail_saves
+from tests.cluster.node.monitoring.http_client import scrape
+from tests.cluster.node.replication.outages import UNKNOWN, WRONG_TYPE, replicate
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
-from tests.cluster.node.replication.test_replica_health import UNKNOWN, WRONG_TYPE, replicate
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import break_link, config_set, crash_all, hold_children
+from tests.support.manual import DOCS
 from tests.tools.admin.health.staging import Operator
 
 pytestmark = pytest.mark.slow

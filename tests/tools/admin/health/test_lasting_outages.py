@@ -3,8 +3,8 @@
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.replication.outages import UNKNOWN, replicate
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
-from tests.cluster.node.replication.test_replica_health import UNKNOWN, replicate
 from tests.tools.admin.autopilot.test_remedies import Unsharded
 from tests.tools.admin.autopilot.test_subcommands import at
 from tests.tools.admin.health.staging import Operator

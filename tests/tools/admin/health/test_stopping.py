@@ -8,8 +8,8 @@ import pytest
 from starling.cluster.server.memory_accounting import Allocated
 from starling.tools.admin.health import reading
 from tests.cluster.node.autopilot.managed import KEYS, Managed
-from tests.cluster.node.autopilot.test_unsharded import stable
-from tests.cluster.node.lifecycle.test_health import fail_saves, repair
+from tests.cluster.node.autopilot.stability import stable
+from tests.cluster.node.lifecycle.sickness import fail_saves, repair
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.shared.configured import CONF, Configured
 from tests.cluster.node.simulated import Cluster, config_set, formed_cluster, hold_children, is_error

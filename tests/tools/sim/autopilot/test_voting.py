@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from starling.tools.sim.autopilot.voting import Voting
-from tests.cluster.node.replication.test_voters import running
+from tests.cluster.node.replication.unsharded import running
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from starling.cluster.core.effects import MigrationEnded
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.gossip.messages import Update
 from starling.tools.sim.cores.cluster import CoreCluster
-from tests.cluster.core.migration.keys.test_setslot import source
+from tests.cluster.core.migration.keys.cores import source
 from tests.cluster.core.single_core import node_id, tick
 
 ID = node_id(99)

@@ -2,7 +2,7 @@
 
 from starling.cluster.core.data.migration_commands import HoldSlots, ImportComplete
 from starling.cluster.core.migration.atomic.target import Target
-from tests.cluster.core.migration.atomic.test_protocol import ID, make_durable, phases, started
+from tests.cluster.core.migration.atomic.moving import ID, make_durable, phases, started
 
 
 def test_a_target_that_may_lose_its_slots_while_it_has_no_majority(monkeypatch):

@@ -15,11 +15,11 @@ from starling.cluster.core.admin_commands import (
     SetSlotNode,
     SetSlotStable,
 )
-from starling.cluster.core.core import Core
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
+from tests.cluster.core.migration.keys.cores import source
 from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import (
     add_member,
@@ -33,13 +33,6 @@ from tests.cluster.core.single_core import (
 )
 
 pytestmark = pytest.mark.slow
-
-
-def source() -> Core:
-    core = make_core(slots=(1, 2))
-    add_member(core, 1, slots=range(10, 20), epoch=4)
-    add_member(core, 2, of=1)
-    return core
 
 
 @pytest.mark.parametrize(

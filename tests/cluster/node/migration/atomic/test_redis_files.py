@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.migration.atomic import snapshot
 from starling.cluster.store import large_streams
-from tests.cluster.node.migration.atomic.test_data import every_type
+from tests.cluster.node.migration.atomic.every_type import every_type
 from tests.cluster.node.migration.moving import OTHER_SLOT, Moving
 from tests.parity.corrections import digests_of_redis_7_0
 from tests.support.server_process import ServerProcess

@@ -6,7 +6,7 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.autopilot.managed import SETTINGS, Managed
 from tests.cluster.node.simulated import Cluster
-from tests.cluster.node.standalone.test_port import STANDALONE, Client
+from tests.cluster.node.standalone.clients import STANDALONE, Client
 
 
 class Routed(Managed):

@@ -4,8 +4,8 @@ import pytest
 
 from starling.protocol.gossip.envelope import RELAY_LINK
 from tests.cluster.node.simulated import restart
+from tests.cluster.node.standalone.clients import BUS, Client
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
-from tests.cluster.node.standalone.test_port import BUS, Client
 
 pytestmark = pytest.mark.slow
 

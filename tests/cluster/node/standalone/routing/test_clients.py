@@ -6,8 +6,8 @@ import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import config_set
+from tests.cluster.node.standalone.clients import STANDALONE, Client, unsharded
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
-from tests.cluster.node.standalone.test_port import STANDALONE, Client, unsharded
 
 pytestmark = pytest.mark.slow
 
