@@ -9,7 +9,7 @@ from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import HOST, PageServer
 from tests.support.browser import browsing, needs_browser
 from tests.support.listener import serving
-from tests.tools.dashboard.test_server import FakePlay
+from tests.tools.dashboard.fake_play import FakePlay
 
 pytestmark = [pytest.mark.e2e, needs_browser]
 

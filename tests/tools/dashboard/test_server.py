@@ -12,29 +12,8 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import HOST, PageServer
-from starling.tools.play.api import Description, State
-from starling.tools.testing.node import MisuseError
 from tests.support.listener import serving
-
-
-class FakePlay:
-    """A stand-in for the fault injector of `starling dashboard --play`, which records the actions that it
-    receives.
-    """
-
-    def __init__(self) -> None:
-        self.acts: list[tuple[str, dict[str, str]]] = []
-
-    def describe(self) -> Description:
-        return {"actions": [], "scenes": []}
-
-    def state(self) -> State:
-        return {"load": None, "scene": None, "offers": {}, "faults": [], "doing": ""}
-
-    def act(self, name: str, arguments: dict[str, str]) -> None:
-        if name != "kill":
-            raise MisuseError(f"there is no '{name}'")
-        self.acts.append((name, arguments))
+from tests.tools.dashboard.fake_play import FakePlay
 
 
 def inspect_slot(text: str) -> dict[str, Any]:

@@ -10,14 +10,14 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from starling.tools.admin.client import Access, AdminError, Client
+from starling.tools.admin.client import Access, AdminError
 from starling.tools.admin.common import waiting
 from starling.tools.up import local, subcommands
 from starling.tools.up.layout import read_layout
@@ -28,33 +28,13 @@ from starling.tools.up.processes import NODE_COMMAND, environment
 from starling.tools.up.tls import tls_files
 from tests.support.process import Start
 from tests.support.waiting import until
+from tests.tools.up.local_nodes import QUICK, Run, call, kill
 
 # Without a fork server, detached nodes are subprocesses that outlive their Popen object.
 pytestmark = [pytest.mark.e2e, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
-Run = Callable[..., str]
 KEY = "b"
 """A key of the first primary."""
-QUICK = ("--option", "repl-diskless-sync-delay=0", "--option", "shutdown-on-sigterm=default")
-
-
-@pytest.fixture
-def run(tmp_path: Path, starling: Run) -> Iterator[Run]:
-    """Like `starling`, but kills the nodes after the test."""
-    yield starling
-    for folder in tmp_path.iterdir():
-        for node_dir in running_nodes(folder):
-            kill(node_dir)
-
-
-def call(port: int, *args: Any, access: Access | None = None) -> Any:
-    with closing(Client((HOST, port), access or Access(), timeout_s=30)) as client:
-        return client.call(*args)
-
-
-def kill(node_dir: NodeDir) -> None:
-    os.kill(node_dir.pid(), signal.SIGKILL)
-    until("the node to die", lambda: not node_dir.pid())
 
 
 def answers(port: int) -> bool:

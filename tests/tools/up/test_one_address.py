@@ -7,11 +7,8 @@ from starling.tools.up import ports, unsharded
 from starling.tools.up.layout import Layout, write_layout
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
-from tests.tools.up.test_lifecycle import run
-from tests.tools.up.test_subcommands import layouts
-from tests.tools.up.test_unsharded import options, url_in
+from tests.tools.up.local_nodes import options, url_in
 
-__all__ = ["layouts", "run"]
 pytestmark = [pytest.mark.e2e, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
 MANAGED = {"cluster-shards": "3", "cluster-replicas": "1"}

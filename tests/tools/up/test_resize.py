@@ -24,9 +24,8 @@ from starling.tools.up.ports import free_port
 from starling.tools.up.processes import stop
 from starling.tools.up.tls import tls_files
 from tests.support.connecting import for_redis_py
-from tests.tools.up.test_lifecycle import QUICK, call, kill, run
+from tests.tools.up.local_nodes import QUICK, call, kill
 
-__all__ = ["run"]
 pytestmark = [pytest.mark.e2e, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
 DATA = {f"key:{number}".encode(): b"%d" % number for number in range(300)}

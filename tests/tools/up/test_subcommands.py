@@ -18,28 +18,12 @@ from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
 from starling.tools.up.tls import TlsFiles, tls_files
 from tests.support.waiting import until
-from tests.tools.up.test_lifecycle import QUICK, call, run
+from tests.tools.up.local_nodes import QUICK, call
 
-__all__ = ["run"]
 # Without a fork server, detached nodes are subprocesses that outlive their Popen object.
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
 NEW_OPTIONS = {"cluster-fast-failover": "yes", "activedefrag": "yes"}
-
-
-@pytest.fixture
-def layouts(monkeypatch: pytest.MonkeyPatch) -> list[Layout]:
-    """Replaces LocalCluster.up() so that no node starts, and collects the settings of each cluster that would
-    have.
-    """
-    found: list[Layout] = []
-
-    def up(self: LocalCluster) -> None:
-        found.append(self.layout)
-        raise AdminError("enough")
-
-    monkeypatch.setattr(LocalCluster, "up", up)
-    return found
 
 
 def save_layout(folder: Path, **fields: object) -> None:

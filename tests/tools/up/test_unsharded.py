@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import socket
 from contextlib import ExitStack
 
@@ -17,23 +16,11 @@ from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.node_dir import running_nodes
 from starling.tools.up.ports import free_port
 from tests.support.waiting import until
-from tests.tools.up.test_lifecycle import call, run
-from tests.tools.up.test_subcommands import layouts
+from tests.tools.up.local_nodes import call, options, url_in
 
-__all__ = ["layouts", "run"]
 pytestmark = [pytest.mark.e2e, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
 UNSHARDED = {"cluster-unsharded": "yes", "cluster-replicas": "2", "standalone-port": "6379"}
-
-
-def options(**directives):
-    return [
-        arg for name, value in directives.items() for arg in ("--option", f"{name}={value}".replace("_", "-"))
-    ]
-
-
-def url_in(output):
-    return re.search(r"^URL: +(\S+)$", output, re.MULTILINE)[1]
 
 
 @pytest.mark.parametrize(

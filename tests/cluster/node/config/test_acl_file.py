@@ -12,7 +12,7 @@ from starling.cluster.spec.options import ServerOptions
 from starling.tools.admin.common.waiting import wait_until
 from tests.support.oracle import Connection
 from tests.support.process import Start, ready
-from tests.tools.sim.nodes.test_disk import new_world
+from tests.tools.sim.nodes.hosts import new_world
 
 
 def loaded(text: str | None, **settings: object) -> list[str]:

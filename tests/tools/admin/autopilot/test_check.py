@@ -4,7 +4,7 @@ import pytest
 
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.support.managed import coordinator_of, stable_cluster
-from tests.tools.admin.autopilot.test_subcommands import FIRST, at
+from tests.tools.admin.autopilot.addresses import FIRST, at
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from tests.cluster.node.lifecycle.sickness import (
 )
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.tools.admin.autopilot.test_problems import status_of
-from tests.tools.admin.autopilot.test_subcommands import at
+from tests.tools.admin.autopilot.addresses import at
+from tests.tools.admin.autopilot.problems import status_of
 
 pytestmark = pytest.mark.slow
 

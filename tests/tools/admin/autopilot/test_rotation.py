@@ -8,7 +8,7 @@ from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import Network, SimLink
 from tests.cluster.node.replication.shard import Shard
 from tests.support.managed import stable_cluster
-from tests.tools.admin.autopilot.test_subcommands import FIRST
+from tests.tools.admin.autopilot.addresses import FIRST
 
 pytestmark = pytest.mark.slow
 

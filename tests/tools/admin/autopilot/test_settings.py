@@ -6,7 +6,7 @@ import pytest
 
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.support.managed import stable_cluster, wait_stable
-from tests.tools.admin.autopilot.test_subcommands import FIRST, at
+from tests.tools.admin.autopilot.addresses import FIRST, at
 from tests.tools.backup.helpers import LIBRARY
 
 pytestmark = pytest.mark.slow

@@ -10,16 +10,11 @@ import pytest
 
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.cli import main
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from tests.support.managed import blank_nodes, coordinator_of, core_of, id_of, spare_of, stable_cluster
+from tests.tools.admin.autopilot.addresses import FIRST, at
 
 pytestmark = pytest.mark.slow
-
-FIRST = f"10.0.0.1:{PORT}"
-
-
-def at(host: SimHost) -> str:
-    return f"{host.host}:{PORT}"
 
 
 def test_status_explains_a_wait_before_founding_and_can_wait_for_it(starling) -> None:

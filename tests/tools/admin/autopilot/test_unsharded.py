@@ -3,8 +3,8 @@
 import pytest
 
 from tests.cluster.node.autopilot.stability import stable
-from tests.tools.admin.autopilot.test_problems import solve, status_of, takeover
-from tests.tools.admin.autopilot.test_subcommands import FIRST, at
+from tests.tools.admin.autopilot.addresses import FIRST, at
+from tests.tools.admin.autopilot.problems import solve, status_of, takeover
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 import json
 
-from tests.tools.admin.autopilot.test_subcommands import at
+from tests.tools.admin.autopilot.addresses import at
 
 EXIT_CODES = {"critical": (3, 1), "error": (0, 1), "warning": (0, 0), "info": (0, 0)}
 

@@ -5,9 +5,9 @@ import pytest
 from starling.cluster.server.memory_accounting import Allocated
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
+from tests.cluster.node.replication.unsharded import Unsharded
 from tests.support.managed import blank_nodes, spare_of, stable_cluster
-from tests.tools.admin.autopilot.test_remedies import Unsharded
-from tests.tools.admin.autopilot.test_subcommands import at
+from tests.tools.admin.autopilot.addresses import at
 from tests.tools.admin.health.staging import Operator
 
 pytestmark = pytest.mark.slow

@@ -5,8 +5,8 @@ import pytest
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.outages import UNKNOWN, replicate
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
-from tests.tools.admin.autopilot.test_remedies import Unsharded
-from tests.tools.admin.autopilot.test_subcommands import at
+from tests.cluster.node.replication.unsharded import Unsharded
+from tests.tools.admin.autopilot.addresses import at
 from tests.tools.admin.health.staging import Operator
 
 pytestmark = pytest.mark.slow

@@ -14,7 +14,7 @@ from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.shared.configured import CONF, Configured
 from tests.cluster.node.simulated import Cluster, config_set, formed_cluster, hold_children, is_error
 from tests.support.managed import SEEDS, spare_of, wait_stable
-from tests.tools.admin.autopilot.test_subcommands import at
+from tests.tools.admin.autopilot.addresses import at
 
 pytestmark = pytest.mark.slow
 

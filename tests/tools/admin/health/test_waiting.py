@@ -8,7 +8,7 @@ from starling.tools.admin.autopilot import subcommands
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.shared.configured import Configured
 from tests.support.managed import coordinator_of, stable_cluster
-from tests.tools.admin.autopilot.test_subcommands import FIRST
+from tests.tools.admin.autopilot.addresses import FIRST
 from tests.tools.admin.health.console import Console
 
 pytestmark = pytest.mark.slow

@@ -14,7 +14,7 @@ from starling.tools.bench.workloads.cpu import measure
 from starling.tools.bench.workloads.production import ALL_SETTINGS, apply, production_ids, run_production
 from starling.tools.bench.workloads.report import headlines
 from starling.tools.bench.workloads.targets import fresh_targets, load
-from tests.tools.bench.workloads.test_report import row
+from tests.tools.bench.workloads.rows import row
 
 PLAN = Plan([STARLING], 1, 0.01, 2000, requests=200)
 

@@ -4,17 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.bench.results import Reading, Row, matches
+from starling.tools.bench.results import matches
 from starling.tools.bench.workloads.report import headlines, summary
-
-SERVERS = ("Starling", "Redis", "Valkey", "interpreted", "baseline")
-
-
-def row(row_id: str, *values: float | None) -> Row:
-    readings = {
-        name: Reading(row_id, each, " us") for name, each in zip(SERVERS, values, strict=False) if each
-    }
-    return Row(row_id, " us", [readings], row_id)
+from tests.tools.bench.workloads.rows import SERVERS, row
 
 
 def test_ratio_is_to_the_better_peer_that_has_the_command() -> None:

@@ -6,12 +6,7 @@ import pytest
 
 from starling.tools.sim.nodes.disk import SimDisk
 from starling.tools.sim.nodes.world import ProcessEnded, SimWorld
-from tests.tools.sim.nodes.test_network import Pair
-
-
-def new_world() -> SimWorld:
-    pair = Pair()
-    return SimWorld(pair.simulation, pair.network, "10.0.0.9", SimDisk(), 0)
+from tests.tools.sim.nodes.hosts import Pair, new_world
 
 
 def outcomes(change, *names: str, **before: bytes) -> set[tuple[bytes | None, ...]]:

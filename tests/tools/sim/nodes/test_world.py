@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.tools.sim.nodes.test_network import Pair, Recorder
+from tests.tools.sim.nodes.hosts import Pair, Recorder
 
 
 def test_killed_process_stops_running_and_its_streams_close() -> None:
