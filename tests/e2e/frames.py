@@ -16,7 +16,7 @@ from typing import Any
 from playwright.sync_api import Page
 
 from starling.tools.admin.common.slots import SLOT_COUNT, even_shares
-from tests.e2e.test_dashboard import fed
+from tests.e2e.fed_dashboard import fed
 from tests.support.waiting import repeating
 
 SECONDS = 20

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 from playwright.sync_api import Page, expect
@@ -17,13 +15,11 @@ from starling.tools.admin.common.slots import even_shares
 from starling.tools.admin.health.findings import Remedy
 from starling.tools.admin.health.nodes import NODE_FAILED
 from starling.tools.admin.health.outages import NO_SUCCESSOR
-from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.page_state import PageState
-from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
+from tests.e2e.fed_dashboard import a_node, fed
 from tests.support.browser import browsing, dashboard, needs_browser
-from tests.support.listener import serving
 from tests.support.process import CLI
 from tests.support.waiting import until
 
@@ -95,27 +91,6 @@ def test_a_standalone_node_is_shown_without_slots(starling_server) -> None:
         expect(page.locator("#requests canvas")).to_be_visible()
         page.locator("[data-node]").click()
         expect(page.locator("#details")).to_contain_text("rolestandalone")
-
-
-def a_node(number: int, **more: object) -> dict[str, object]:
-    """Returns the data for one made-up node, in the format that the dashboard's server sends to the
-    browser.
-    """
-    port = 17000 + number
-    named = {"id": f"{port}", "address": f"127.0.0.1:{port}", "name": f"{port}", "beside": f"{port}"}
-    named |= {"title": named["address"], "mention": named["name"]}
-    return {**named, "state": "ok", "primary": None, "slots": [], **more}
-
-
-@contextmanager
-def fed(heat=lambda _: {}, **options: Any) -> Iterator[tuple[Feed, Page]]:
-    """Opens the dashboard in a browser without a real cluster. Yields the Feed, through which the test
-    publishes made-up data, and the browser page.
-    """
-    feed = Feed()
-    with serving(PageServer(0, feed, lambda _: {}, heat)) as server, browsing(**options) as page:
-        page.goto(server.url)
-        yield feed, page
 
 
 def test_a_cluster_without_reports_is_not_shown_as_down() -> None:

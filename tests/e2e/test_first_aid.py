@@ -8,8 +8,8 @@ import pytest
 
 from starling.tools.admin.client import ServerError, config, info
 from starling.tools.up.ports import free_port
+from tests.e2e.http_client import get
 from tests.e2e.managed import TIMEOUT_S, SeededCluster
-from tests.e2e.test_monitoring import get
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import socket
-from contextlib import closing
-from http.client import HTTPConnection
 
 import pytest
 
@@ -12,17 +10,10 @@ from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from tests.cluster.node.monitoring.http_client import Key, key, values
 from tests.e2e.cluster import RunningCluster
+from tests.e2e.http_client import get
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
-
-
-def get(port: int, path: str, timeout_s: float = 10) -> tuple[int, str]:
-    """Sends an HTTP GET and returns the status and body."""
-    with closing(HTTPConnection(HOST, port, timeout=timeout_s)) as connection:
-        connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode()
 
 
 def scrape(port: int) -> dict[Key, float]:

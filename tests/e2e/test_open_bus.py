@@ -11,7 +11,7 @@ from starling.tools.cli import main
 from starling.tools.up.local import HOST, NODE_COMMAND
 from starling.tools.up.ports import free_port
 from tests.e2e.managed import TIMEOUT_S
-from tests.e2e.test_password_rotation import OLD, OPTIONS, accepted, guide_section, writer
+from tests.e2e.passwords import OLD, OPTIONS, accepted, guide_section, writer
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.releases import FIRST_SHARING, node_command
 from tests.support.waiting import until

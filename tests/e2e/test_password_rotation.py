@@ -5,50 +5,18 @@ from __future__ import annotations
 import re
 import shlex
 import stat
-from contextlib import closing
-from functools import partial
 from hashlib import sha256
-from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
-import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 
-from starling.tools.admin.client import Client, info
+from starling.tools.admin.client import info
 from starling.tools.cli import main
 from starling.tools.up.local import HOST
-from tests.e2e.load import Appender
+from tests.e2e.passwords import NEW, OLD, OPTIONS, accepted, guide_section, writer
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
-
-OLD, NEW = "the-old-password", "the-new-password"
-OPTIONS = {
-    "requirepass": OLD,
-    "masterauth": OLD,
-    "loglevel": "debug",
-    "cluster-write-acks-timeout-ms": "30000",
-}
-
-
-def guide_section(title):
-    guide = (Path(__file__).parents[2] / "docs/security.md").read_text()
-    return guide.split(f"# {title}\n")[1].split("\n#")[0]
-
-
-def accepted(port):
-    with closing(Client((HOST, port), timeout_s=60)) as client:
-        return [each for each in (OLD, NEW) if client.pipeline([("AUTH", each)]) == [b"OK"]]
-
-
-def writer(cluster, port, password):
-    """Without retries, so that a closed connection counts as an error."""
-    options = {"password": password, "retry": Retry(NoBackoff(), 0), "socket_timeout": 60}
-    connect = partial(redis.Redis, HOST, cluster.standalone_ports[port], **options)
-    return Appender(SimpleNamespace(redis=connect), 0.01)
 
 
 def visible_text(cluster):

@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from starling.tools.admin.health.nodes import NODE_FAILED
 from starling.tools.play.actions import ACTIONS
 from starling.tools.play.api import Description, Load, Playing, State
-from tests.e2e.test_dashboard import a_node, fed
+from tests.e2e.fed_dashboard import a_node, fed
 from tests.support.browser import browsing, needs_browser, playground
 
 pytestmark = [pytest.mark.e2e, needs_browser]

@@ -9,22 +9,14 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.members.form import view
-from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
-from tests.e2e.managed import OPTIONS, TIMEOUT_S, ManagedView, SeededCluster, directives, phase
+from tests.e2e.managed import OPTIONS, ManagedView, SeededCluster, directives, phase
+from tests.e2e.subcommands import INTERVAL_S, run
 from tests.support import releases
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
-
-INTERVAL_S = 0.02
-
-
-def run(cluster, subcommand, *args):
-    """Runs a subcommand in this process, which saves a second of CPU time."""
-    tls = cluster.local.tls.cli_args() if cluster.local.tls else []
-    assert main([subcommand, cluster.address, *args, *tls, "--timeout", str(TIMEOUT_S)]) == 0
 
 
 def slots_by_shard(cluster):

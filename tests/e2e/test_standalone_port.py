@@ -13,10 +13,10 @@ import redis
 
 from starling.tools.up.ports import free_port
 from tests.conftest import needs_redis
+from tests.e2e.sockets import HOST, dial
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
-HOST = "127.0.0.1"
 CONNECTIONS = int(os.environ.get("STARLING_RELAYED_CONNECTIONS", "300"))
 
 
@@ -53,10 +53,6 @@ class Nodes:
 
     def rss_bytes(self, port):
         return psutil.Process(self.processes[port].process.pid).memory_info().rss
-
-
-def dial(port):
-    return socket.create_connection((HOST, port), timeout=60)
 
 
 def read_all(sock):

@@ -10,7 +10,7 @@ import redis
 from starling.tools.up.ports import free_port
 from tests.e2e.load import Appender
 from tests.e2e.managed import TIMEOUT_S, SeededCluster
-from tests.e2e.test_self_managing import INTERVAL_S, run
+from tests.e2e.subcommands import INTERVAL_S, run
 from tests.support import releases
 from tests.support.platforms import needs_linux
 from tests.support.waiting import until

@@ -8,7 +8,7 @@ from starling.cluster.core.shared.store import decode_file
 from starling.cluster.node.shared.history import EDITS_PREFIX
 from starling.tools.admin.client import Access, Client, config
 from starling.tools.up.local import HOST
-from tests.e2e.test_upgrade import MixedSeededCluster, MixedUnshardedCluster
+from tests.e2e.mixed import MixedSeededCluster, MixedUnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
 

@@ -11,7 +11,7 @@ from tests.cluster.node.bus.bus_pair import BusPair, large_view, probe
 from tests.cluster.node.single import PORT, SingleNode
 from tests.cluster.node.standalone.clients import BUS, STANDALONE, Client
 from tests.cluster.node.standalone.sentinels import READS, SENTINEL, address, address_of, monitored
-from tests.e2e.test_standalone_port import dial
+from tests.e2e.sockets import dial
 
 pytestmark = pytest.mark.slow
 
