@@ -74,6 +74,12 @@ def drive(oracle: Oracle, reference: Oracle, record_property: Callable[[str, obj
     return run
 
 
+@pytest.fixture(scope="module")
+def redis_7_4(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
+    with Oracle(tmp_path_factory.mktemp("redis-7.4"), program=peer_program("redis-7.4")) as server:
+        yield server
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if "STARLING_PARITY_COMMANDS" not in os.environ:
         return

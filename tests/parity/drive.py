@@ -2,7 +2,7 @@
 
 That is Redis 7.4 if `make peers` has installed it, followed by a short run against Redis 7.0.
 
-Each test fuzzes one `Family`, a group of related commands such as the string commands:
+Each test fuzzes one `Family`, a group of related commands that a module of families/ defines:
 
     FAMILY = Family("GET SET ...", mixes=(st.one_of(a_get, a_set),), keys=KEYS)
 

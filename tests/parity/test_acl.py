@@ -19,8 +19,7 @@ from starling.cluster.session.acl.user import User
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.resp.writer import encode
-from tests.parity import test_command_table
-from tests.parity.test_command_table import value
+from tests.parity.replies import value
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import NOW_MS, Local
 from tests.support.oracle import Connection, Oracle
@@ -33,7 +32,6 @@ PARTS = 4
 """The random ACL users are divided among this many test cases, which can run in parallel."""
 REQUESTS = 200
 
-redis_7_4 = test_command_table.redis_7_4
 
 NAMES = ("ann", "bob", "cyd")
 KEYS = ("a", "ab", "b1", "b2", "c", "{x}a", "")

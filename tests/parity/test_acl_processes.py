@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from tests.parity.replies import without_sanitize
 from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
 from tests.support.server_process import KINDS, Launch
@@ -70,12 +71,6 @@ EXEC
 
 
 USERS = "user ann on >secret ~a:* +@read\nuser bob off\nuser default on nopass +@all ~* -get\n"
-
-
-def without_sanitize(result: object) -> object:
-    """Removes the flag sanitize-payload, which users have by default since Redis 7.2, and so all lengths."""
-    text = re.sub(r" sanitize-payload|\$16\\r\\nsanitize-payload\\r\\n", "", repr(result))
-    return re.sub(r"([$*~])\d+\\r", r"\1", text)
 
 
 def is_disconnected(client: Connection) -> bool:

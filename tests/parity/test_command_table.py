@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pprint import pformat
 from typing import Any
 
@@ -13,10 +12,10 @@ from starling.cluster.commands.server.introspection import document
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.writer import encode
 from tests.parity.drive import is_newer, newer_tokens
+from tests.parity.replies import value
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
-from tests.support.peers import peer_program
 
 pytestmark = pytest.mark.parity
 
@@ -24,16 +23,6 @@ pytestmark = pytest.mark.parity
 def specs() -> list[CommandSpec]:
     top = COMMANDS.values()
     return [*top, *(child for spec in top for child in spec.subcommands.values())]
-
-
-def value(frame: Frame) -> Any:
-    """Converts a reply to plain Python values."""
-    if frame.kind == b"%":
-        children = [value(child) for child in frame.children]
-        return dict(zip(children[::2], children[1::2], strict=True))
-    if frame.kind in b"*~":
-        return [value(child) for child in frame.children]
-    return int(frame.text) if frame.kind == b":" else frame.text.decode()
 
 
 def facts(row: list[Any]) -> dict[str, Any]:
@@ -72,12 +61,6 @@ OWN_COMMANDS = {
 def newer() -> set[str]:
     """Returns the names of the commands that Redis 7.0 lacks."""
     return OWN_COMMANDS | {spec.name for spec in specs() if is_newer(spec.since)}
-
-
-@pytest.fixture(scope="module")
-def redis_7_4(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
-    with Oracle(tmp_path_factory.mktemp("redis-7.4"), program=peer_program("redis-7.4")) as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

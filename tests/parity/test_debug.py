@@ -10,6 +10,7 @@ from tests.parity import draws as st
 from tests.parity.compare import Command, joined, play, some
 from tests.parity.compare import same as same_reply
 from tests.parity.drive import Drive, Family
+from tests.parity.replies import object_facts
 from tests.support.engine_harness import EngineHarness
 from tests.support.frames import Frame
 from tests.support.oracle import Oracle
@@ -84,10 +85,6 @@ def test_a_payload_with_a_wrong_checksum_is_taken_if_debug_says_so(oracle: Oracl
 
 def test_digests(drive: Drive) -> None:
     drive(Family("", mixes=(commands,), keys=KEYS))
-
-
-def object_facts(reply: Frame) -> dict[bytes, bytes]:
-    return dict(pair.split(b":") for pair in reply.text.removeprefix(b"Value ").split())
 
 
 def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.commands.server.debug_protocol import REPLIES
 from tests.parity.compare import Command, play
 from tests.parity.compare import same as same_reply
-from tests.parity.test_debug import object_facts
+from tests.parity.replies import object_facts
 from tests.support.frames import Frame
 from tests.support.oracle import Oracle
 

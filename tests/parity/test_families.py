@@ -4,8 +4,6 @@ some test module.
 
 from __future__ import annotations
 
-import importlib
-from pathlib import Path
 from random import Random
 
 import pytest
@@ -27,6 +25,7 @@ from tests.parity.drive import (
     specs,
     tokens,
 )
+from tests.parity.families import families
 from tests.support.oracle import Oracle
 
 ELSEWHERE = {
@@ -38,17 +37,6 @@ ELSEWHERE = {
     "xinfo|help": "in our own words",
 }
 """The data commands of Redis 7.0 that are not fuzzed, each with the reason."""
-
-
-def families() -> dict[str, Family]:
-    """Returns the group of commands that each test module in this folder fuzzes (its `FAMILY` constant), by
-    module name.
-    """
-    names = sorted(path.stem for path in Path(__file__).parent.glob("test_*.py"))
-    modules = [
-        importlib.import_module(f"tests.parity.{name}") for name in names if name != Path(__file__).stem
-    ]
-    return {module.__name__: module.FAMILY for module in modules if hasattr(module, "FAMILY")}
 
 
 def test_every_data_command_is_in_a_family() -> None:

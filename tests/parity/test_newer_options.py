@@ -12,7 +12,7 @@ import pytest
 
 from tests.parity.compare import Command, play, same
 from tests.parity.corrections import digests_of_redis_7_0
-from tests.parity.test_command_table import value
+from tests.parity.replies import value
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle

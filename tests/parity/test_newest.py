@@ -11,11 +11,11 @@ from random import Random
 
 import pytest
 
-from tests.parity import test_generated_scripts, test_pubsub, test_tracking
+from tests.parity import lua_programs
 from tests.parity.drive import ATTEMPTS, FIRST_SEED, Case, Differs, Family
 from tests.parity.drive_clients import MultiClientFamily
+from tests.parity.families import families, pubsub, tracking
 from tests.parity.newest import vote
-from tests.parity.test_families import families
 from tests.support.multi_client import compare_with_redis
 from tests.support.oracle import Oracle
 
@@ -23,10 +23,10 @@ pytestmark = pytest.mark.parity
 
 CASES = int(os.environ.get("STARLING_NEWEST_CASES", "6"))
 
-FAMILIES = {name.rpartition(".test_")[2]: family for name, family in families().items()} | {
-    "tracking": test_tracking.TRACKING,
-    "events": test_pubsub.EVENTS,
-    "scripts": test_generated_scripts.SCRIPTS,
+FAMILIES = families() | {
+    "tracking": tracking.TRACKING,
+    "events": pubsub.EVENTS,
+    "scripts": lua_programs.SCRIPTS,
 }
 
 

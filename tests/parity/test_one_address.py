@@ -12,11 +12,12 @@ from starling.testing import Cluster
 from tests.cluster.node.endpoints import RawClient
 from tests.cluster.node.standalone.clients import STANDALONE
 from tests.cluster.node.standalone.routing.cluster import Routed
-from tests.parity import corrections, drive, test_hashes, test_pubsub
+from tests.parity import corrections, drive
 from tests.parity import draws as st
 from tests.parity.compare import difference
 from tests.parity.drive_clients import NOTHING
-from tests.parity.test_unsharded import FAMILIES
+from tests.parity.families import hashes, pubsub
+from tests.parity.families.standalone import FAMILIES
 from tests.support import multi_client
 from tests.support.frames import frames
 from tests.support.oracle import Connection
@@ -24,15 +25,13 @@ from tests.support.oracle import Connection
 pytestmark = pytest.mark.parity
 
 COMMANDS = drive.COMMANDS_WANTED // 10
-ONE_CLIENT = {"hashes": test_hashes.FAMILY} | {
+ONE_CLIENT = {"hashes": hashes.FAMILY} | {
     name: family
     for name, family in FAMILIES.items()
     # The generated programs use undeclared keys.
     if isinstance(family, drive.Family) and name not in ("scripts", "functions")
 }
-SEVERAL_CLIENTS = {"pubsub": test_pubsub.FAMILY} | {
-    name: FAMILIES[name] for name in ("blocking", "transactions")
-}
+SEVERAL_CLIENTS = {"pubsub": pubsub.FAMILY} | {name: FAMILIES[name] for name in ("blocking", "transactions")}
 SPLIT = {"mget", "mset", "del", "unlink", "exists", "touch"}
 LEFT_OUT = ("@", "debug", "object|encoding", "select", "swapdb", "move")
 """The fuzzer's markers for expiry, and what is about one node or several databases."""

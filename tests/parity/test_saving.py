@@ -3,33 +3,18 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
 
 import psutil
 import pytest
 
+from tests.parity.children import child, fill
 from tests.support.oracle import Connection
 from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.xdist_group("replication")
 SLOW = ("--save", "3600 1")
-LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
-"""For Starling and for redis-server, a string size in bytes that takes that server a noticeable time to
-save.
-"""
-
-
-def fill(server: ServerProcess) -> None:
-    """Writes enough data that a BGSAVE or BGREWRITEAOF child process is still running when the test
-    interrupts it.
-    """
-    if server.kind == "starling":
-        # The compiled build saves this data in milliseconds.
-        server.do("CONFIG", "SET", "rdb-key-save-delay", 400_000)
-    for number in range(4):
-        server.do("SETRANGE", f"large{number}", LARGE[server.kind], "x")
 
 
 def files(server: ServerProcess) -> list[str]:
@@ -42,13 +27,6 @@ def stopped(server: ServerProcess) -> list[str]:
     server.kill()
     server.start()
     return server.do("KEYS", "*").decode().split("\r\n")[2::2]
-
-
-def child(server: ServerProcess, message: str) -> int:
-    """Returns the pid of the latest BGSAVE or BGREWRITEAOF child process, taken from the log line "<message>
-    by pid N".
-    """
-    return int(re.findall(rf"{message} by pid (\d+)", server.log)[-1])
 
 
 @pytest.mark.parametrize(

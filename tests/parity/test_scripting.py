@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.parity.compare import Command, play
-from tests.support.frames import Frame
+from tests.parity.replies import same
 from tests.support.oracle import Oracle
 from tests.support.server_process import KINDS, Launch
 
@@ -26,15 +26,6 @@ def requests(text: str) -> list[Command]:
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_scripts(oracle: Oracle, protocol: int) -> None:
     play(oracle, [(b"EVAL", script, b"0") for script in SCRIPTS], protocol)
-
-
-def same(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Compares replies, ignoring the hash table order in which Redis lists a library's functions."""
-    return ours == theirs or (command[:2] == (b"FUNCTION", b"LIST") and _sorted(ours) == _sorted(theirs))
-
-
-def _sorted(frame: Frame) -> Frame:
-    return Frame(frame.kind, frame.text, tuple(sorted(map(_sorted, frame.children))))
 
 
 GET = "return redis.call('get', KEYS[1])"

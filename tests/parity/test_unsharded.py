@@ -5,44 +5,11 @@ from functools import partial
 import pytest
 
 from starling.cluster.spec.options import ServerOptions
-from tests.parity import (
-    drive,
-    test_bitmaps,
-    test_blocking,
-    test_generated_scripts,
-    test_geo,
-    test_hyperloglogs,
-    test_keys,
-    test_lists,
-    test_sets,
-    test_sorted_sets,
-    test_sorting,
-    test_streams,
-    test_strings,
-    test_tracking,
-    test_transactions,
-)
+from tests.parity import drive
+from tests.parity.families.standalone import FAMILIES
 from tests.support import multi_client
 from tests.support.engine_harness import EngineHarness
 from tests.support.local import NOW_MS, Local, owner_of_every_slot
-
-FAMILIES = {
-    "bitmaps": test_bitmaps.FAMILY,
-    "blocking": test_blocking.FAMILY,
-    "functions": test_generated_scripts.functions(test_generated_scripts.MADE),
-    "geo": test_geo.FAMILY,
-    "hyperloglogs": test_hyperloglogs.FAMILY,
-    "keys": test_keys.FAMILY,
-    "lists": test_lists.FAMILY,
-    "scripts": test_generated_scripts.SCRIPTS,
-    "sets": test_sets.FAMILY,
-    "sorted_sets": test_sorted_sets.FAMILY,
-    "sorting": test_sorting.FAMILY,
-    "streams": test_streams.FAMILY,
-    "strings": test_strings.FAMILY,
-    "tracking": test_tracking.TRACKING,
-    "transactions": test_transactions.FAMILY,
-}
 
 
 def unsharded_harness():

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.parity.drive import LATER, SOON, Family
-from tests.parity.test_families import families
+from tests.parity.families import families
 from tests.peers.content import assert_equal
 from tests.peers.workloads import FIELD_EXPIRY, fill, newer_writes
 from tests.support.server_process import STARLING, Launch, ServerProcess

@@ -11,7 +11,7 @@ from starling.cluster.store.dump import dump
 from starling.protocol.rdb.functions import dump_functions
 from tests.parity.compare import Command
 from tests.parity.drive import Family, name_of
-from tests.parity.test_families import families
+from tests.parity.families import families
 from tests.propagation.vocabulary import EXCLUDED, FILLS, SETTINGS, TEMPLATES, VALUES
 from tests.support.json_requests import KEYS, JsonRequests
 

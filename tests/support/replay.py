@@ -17,7 +17,7 @@ import starling
 from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.single import RawClient, SingleNode
 from tests.parity.drive import LATER, SOON, Family
-from tests.parity.test_families import families
+from tests.parity.families import families
 
 UNUSUAL_REQUESTS = (b"PING\r\n", b"\r\n", b"*0\r\n", b"get k\r\n", b"*1\r\n$4\r\nPING\r\n")
 MALFORMED_REQUESTS = (

@@ -15,7 +15,7 @@ from lupa.lua51 import LuaRuntime
 from starling.cluster.scripting import runtime
 from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.types import ErrorReply
-from tests.parity.test_lua_libraries import GENERATORS, SHOW, number, quoted
+from tests.parity.lua_expressions import GENERATORS, SHOW, number, quoted
 from tests.support.local import Local
 
 pytestmark = pytest.mark.skipif(not IS_COMPILED, reason="only the compiled build has C functions")

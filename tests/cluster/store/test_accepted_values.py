@@ -21,8 +21,8 @@ from starling.protocol.resp.types import ErrorReply
 from starling.protocol.stream_id import parse_id
 from tests.cluster.store.loading import load
 from tests.cluster.store.payloads import stream
+from tests.parity.corruption import damaged
 from tests.parity.drive import FIRST_SEED, specs
-from tests.parity.test_payloads import damaged
 from tests.support import extremes
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.value_types import declared_categories
-from tests.parity.test_acl_processes import without_sanitize
+from tests.parity.replies import without_sanitize
 from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
 
