@@ -7,19 +7,12 @@ import redis
 from django.core.cache.backends.redis import RedisCache
 
 from starling.testing import Cluster
+from tests.apps.routed import SETTINGS
 from tests.support.waiting import repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 KEYS = [f"key:{number * 7919}" for number in range(30)]
-SETTINGS = {
-    "one_address": True,
-    "write_acks": 0,
-    "node_timeout_ms": 30_000,
-    "cluster_settle_ms": 100,
-    "cluster_fast_failover": True,
-    "standalone_split_transactions": True,  # Django's set_many() uses MULTI.
-}
 
 
 class Application:

@@ -11,27 +11,13 @@ from starling.testing import Cluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import tls_files
 from tests.apps.javascript import PROGRAMS, javascript_environment
+from tests.apps.sentinels import HOST, NAME, PASSWORD, wait_for_instances
 from tests.support import connecting
 from tests.support.oracle import Connection
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(600)]
-
-HOST, NAME, PASSWORD = "127.0.0.1", "mymaster", "secret"
-
-
-def wait_for_instances(port, replicas, sentinels):
-    def are_up():
-        with suppress(redis.RedisError), redis.Redis(HOST, port, protocol=2) as client:
-            found = [client.sentinel_master(NAME), *client.sentinel_slaves(NAME)]
-            found += client.sentinel_sentinels(NAME)
-            up = [each for each in found if "," not in each["flags"] and each["runid"]]
-            return len(up) == 1 + replicas + sentinels and all(
-                each.get("master-link-status", "ok") == "ok" for each in up
-            )
-
-    until("all instances to be up", are_up, 120, pause_s=0.1)
 
 
 @pytest.fixture(scope="module")

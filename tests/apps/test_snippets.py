@@ -7,9 +7,9 @@ import pytest
 
 from starling.testing import Cluster
 from tests.apps.javascript import PROGRAMS, javascript_environment
+from tests.apps.queues import Application, run_across
+from tests.apps.routed import SETTINGS
 from tests.apps.snippets import restricted_url, snippet
-from tests.apps.test_one_address import SETTINGS
-from tests.apps.test_unsharded import Application, run_across
 from tests.support.process import output_of
 
 pytestmark = [pytest.mark.release, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]

@@ -9,7 +9,7 @@ import redis
 
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
-from tests.apps.test_sentinel import HOST, NAME, PASSWORD, wait_for_instances
+from tests.apps.sentinels import HOST, NAME, PASSWORD, wait_for_instances
 from tests.support.peers import is_expected, peer_program
 from tests.support.waiting import until
 
