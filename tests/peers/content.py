@@ -84,3 +84,7 @@ def _group(info: dict[bytes, Any], counters: bool) -> Any:
     consumers = [_map(each)[b"name"] for each in info[b"consumers"] if counters or _map(each)[b"pending"]]
     read = info[b"entries-read"] if counters else None
     return info[b"name"], info[b"last-delivered-id"], read, info[b"pending"], consumers
+
+
+def keys_of(server: ServerProcess) -> list[bytes]:
+    return [child.text for child in server.client.call("KEYS", "*").children]

@@ -9,9 +9,8 @@ from random import Random
 import pytest
 
 from starling.tools.cli import main
-from tests.peers.content import assert_equal, content
-from tests.peers.test_files import FORMATS
-from tests.peers.test_payloads import keys_of
+from tests.peers.content import assert_equal, content, keys_of
+from tests.peers.formats import FORMATS
 from tests.support.peers import PEERS
 from tests.support.releases import node_command
 from tests.support.server_process import REDIS_7_0, STARLING, Launch, ServerProcess

@@ -8,14 +8,13 @@ from starling.tools.check_aof import Checker
 from starling.tools.check_rdb import check_rdb
 from starling.tools.up.ports import free_port
 from tests.peers.content import assert_equal, content
+from tests.peers.formats import FORMATS
 from tests.peers.workloads import fill
 from tests.support.peers import peer_program
 from tests.support.process import output_of
 from tests.support.server_process import STARLING, Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
-
-FORMATS = {"redis-7.2": "auto", "redis-7.4": "auto", "redis-8.8": "redis-8.8", "valkey-9.1": "valkey-9"}
 
 
 def test_an_rdb_file_arrives_and_goes_back(kind: str, launch: Launch) -> None:

@@ -10,18 +10,14 @@ from starling.protocol.checksum import crc64
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.errors import CorruptFile, CorruptPayload
 from starling.protocol.rdb.file_reader import FileReader
-from tests.peers.content import DATABASES, content
-from tests.peers.test_files import FORMATS
+from tests.peers.content import DATABASES, content, keys_of
+from tests.peers.formats import FORMATS
 from tests.peers.workloads import FIELD_EXPIRY, STREAM_STATE, commands_for, fill
 from tests.support.local import Local
 from tests.support.rdb_files import decode_file
 from tests.support.server_process import Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
-
-
-def keys_of(server: ServerProcess) -> list[bytes]:
-    return [child.text for child in server.client.call("KEYS", "*").children]
 
 
 def move_all(source: ServerProcess, target: ServerProcess) -> None:
