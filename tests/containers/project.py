@@ -17,6 +17,7 @@ from tests.containers.engine import Engine, run, wait_for
 
 COMPOSE_FILE = ROOT / "docker-compose.yml"
 NODES = tuple(f"node{number}" for number in range(1, 7))
+PASSWORD = "s3cr3t with \"double\" and 'single' quotes, $HOME, `id` and \\n"
 
 Place = Callable[..., list[str]]
 """Turns a client's command line into one that runs it in a certain place, such as Engine.on_host."""

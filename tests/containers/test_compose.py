@@ -14,13 +14,12 @@ from starling.hot_path import FORM
 from tests.containers.base_images import ROOT
 from tests.containers.client import KEYS
 from tests.containers.engine import SandboxEngine, wait_for
-from tests.containers.project import COMPOSE_FILE, NODES, Project, free_port_prefix
+from tests.containers.project import COMPOSE_FILE, NODES, PASSWORD, Project, free_port_prefix
 from tests.containers.upgrade import upgrade_and_check_keys
 
 # With the official base images, the first test compiles Starling.
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
 
-PASSWORD = "s3cr3t with \"double\" and 'single' quotes, $HOME, `id` and \\n"
 SERVICES = (*NODES, "admin")
 
 

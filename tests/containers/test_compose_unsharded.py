@@ -8,8 +8,7 @@ import sys
 import pytest
 
 from tests.containers.engine import wait_for
-from tests.containers.project import UnshardedProject, free_port_prefix
-from tests.containers.test_compose import PASSWORD
+from tests.containers.project import PASSWORD, UnshardedProject, free_port_prefix
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
 

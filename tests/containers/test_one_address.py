@@ -4,11 +4,10 @@ import pytest
 import yaml
 
 from tests.containers.base_images import ROOT
+from tests.containers.chart import IMAGE, TLS, helm, options_of, pod_of, render
 from tests.containers.engine import run
-from tests.containers.project import COMPOSE_FILE, NODES, Project, free_port_prefix
+from tests.containers.project import COMPOSE_FILE, NODES, PASSWORD, Project, free_port_prefix
 from tests.containers.release import CHART
-from tests.containers.test_chart import IMAGE, TLS, helm, options_of, pod_of, render
-from tests.containers.test_compose import PASSWORD
 
 __all__ = ["helm", "render"]
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
