@@ -60,6 +60,15 @@ def relative_imports(nodes: list[ast.AST]) -> Iterator[str]:
             yield f"{node.lineno} {ast.unparse(node)}"
 
 
+def imports_of_test_files(nodes: list[ast.AST]) -> Iterator[str]:
+    """What several test files need belongs in a support module or a conftest.py."""
+    for node in nodes:
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+            names = (prefix + alias.name for alias in node.names)
+            yield from (f"{node.lineno} {name}" for name in names if ".test_" in name)
+
+
 def clocks_and_entropy(nodes: list[ast.AST]) -> Iterator[str]:
     """import-linter cannot catch these calls, because their modules may be imported for their classes."""
     imports = [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]
@@ -85,6 +94,7 @@ FOLDERS_BY_RULE = {
     prints: ("protocol", "cluster"),
     missing_docstrings: SOURCES,
     relative_imports: (*SOURCES, "tests"),
+    imports_of_test_files: ("tests",),
     clocks_and_entropy: BELOW_NODE,
     time_units_as_prefixes: SOURCES,
 }
@@ -113,6 +123,7 @@ def test_no_file_has(violations, rule) -> None:
 @pytest.mark.parametrize("rule", FOLDERS_BY_RULE)
 def test_each_rule_finds_its_violation(rule) -> None:
     source = "import time\nfrom . import a\ndef f(ms_wait):\n" + "    print(time.time(), ms_wait)\n" * 60
+    source += "from tests.test_a import b\n"
     assert list(rule(list(ast.walk(ast.parse(source)))))
 
 
