@@ -229,7 +229,7 @@ class FanOut:
         """Returns the wait before another round, or raises CommandError if the time is up."""
         core, now_ms = self._core, self._now_ms()
         lasting = [each for each in self._obstacles.items() if each[1].startswith(_LASTING)]
-        is_lasting = lasting or left & core.slot_map.uncovered
+        is_lasting = lasting or core.slot_map.uncovered  # Any such slot makes all shards decline.
         self._stuck_ms = self._stuck_ms or now_ms
         end_ms = min(self._deadline_ms, self._stuck_ms + self._ctx.server.options.standalone_wait_ms)
         if is_lasting:
