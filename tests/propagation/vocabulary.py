@@ -154,6 +154,7 @@ EXCLUDED = {
     "cluster|reset": "Takes the node out of its cluster, so that it has no copies.",
     "cluster|forget": "Can only remove a copy.",
     "cluster|flushslots": "Leaves the keys without a primary.",
+    "ft._define": "Clients cannot run it. The other FT commands propagate it.",
     "pfselftest": "Takes seconds and uses no key.",
 }
 
