@@ -48,7 +48,7 @@ class IndexOffers:
     def _needs_offer(self, peer: Peer) -> bool:
         if peer.is_replica or peer.seems_down() or not (peer.owned & 1 or self._core.me.owned & 1):
             return False
-        # Where joining needs no password, a member without slots may be a stranger.
+        # Where joining needs no password, a member without slots may not know it.
         passwords = self._core.settings.passwords
         return (
             bool(peer.owned) or passwords is None or passwords.accepted() == passwords.accepted_for_tunnels()

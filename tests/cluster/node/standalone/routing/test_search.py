@@ -127,15 +127,15 @@ def test_the_rules_of_each_shard_apply(rules):
 def test_a_member_without_the_password_finds_nothing():
     shards = Shards()
     config_set(shards.hosts, "requirepass", "right")
-    stranger = shards.join()
-    config_set([stranger], "requirepass", "wrong")
-    for host, password in ((stranger, "wrong"), (shards.hosts[1], "right")):
+    new_node = shards.join()
+    config_set([new_node], "requirepass", "wrong")
+    for host, password in ((new_node, "wrong"), (shards.hosts[1], "right")):
         client = shards.client(host.host)
         client.call("AUTH", password)
         error = b"NOPERM This node knows no password of the primary 10.0.0."
-        assert is_error(client.call(*QUERY), error) == (host is stranger)
+        assert is_error(client.call(*QUERY), error) == (host is new_node)
     shards.run(3000)
-    assert not names(stranger)
+    assert not names(new_node)
 
 
 def test_streams_carry_nothing_else_without_standalone_port():
