@@ -121,7 +121,8 @@ _FIGURES = {
     "data-misses": "data cache misses",
 }
 _SUBJECTS = {
-    "deployed:aof-size": "growth of the AOF per write of 41 bytes",
+    "deployed:aof-size": "SET of 41 bytes, on a cluster node",
+    "deployed:standalone-aof-size": "SET of 41 bytes, outside cluster mode",
     "script:rate-limiter": "rate limiter script",
     "script:cjson": "script that encodes JSON",
     "script:cmsgpack": "script that encodes MessagePack",

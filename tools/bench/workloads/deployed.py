@@ -2,7 +2,8 @@
 
 `deployed:MODE:WORKLOAD:CLIENTS` has four rows: `rate`, `p99`, and the CPU time per request of all three nodes
 (`cpu`) and of the primary (`primary-cpu`). The last one limits nodes that have cores of their own.
-`deployed:aof-size` is the growth of the primary's AOF per write.
+`deployed:aof-size` is the growth of the primary's AOF per write, and `deployed:standalone-aof-size` the same
+outside cluster mode.
 """
 
 from __future__ import annotations
@@ -22,7 +23,16 @@ from starling.cluster.node.os.system import pin_process, pinned_to, usable_cores
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.bench.deployments import deployment
 from starling.tools.bench.results import PER_SECOND, Plan, Rows, row_of
-from starling.tools.bench.servers import LOAD_CORE, SERVER_CORE, Program, RunningServer, cpu_s, rewrite_aofs
+from starling.tools.bench.servers import (
+    LOAD_CORE,
+    SERVER_CORE,
+    Program,
+    RunningServer,
+    cpu_s,
+    rewrite_aofs,
+    running,
+    start_replica,
+)
 from starling.tools.bench.workloads.cases import Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import prepared
@@ -35,6 +45,7 @@ CLIENTS = (1, 8, 50)
 FIGURES = {"rate": PER_SECOND, "p99": " ms", "cpu": " us CPU", "primary-cpu": " us CPU"}
 RELAYED = "relayed-"
 AOF_SIZE = "deployed:aof-size"
+STANDALONE_AOF_SIZE = "deployed:standalone-aof-size"
 _AOF_WRITES = 10_000
 _DURATION_FACTOR = 5
 """A round lasts this many times as long as a command is measured."""
@@ -113,19 +124,6 @@ class _Shard:
         spent_us = [(end - start) / count * 1e6 for start, end in zip(before_s, self.catch_up(), strict=True)]
         return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, sum(spent_us), spent_us[0]
 
-    def aof_bytes_per_write(self, count: int) -> float:
-        """Sends writes of 41 bytes from one client, so that each is appended to the AOF on its own."""
-        writes = [(b"SET", b"key:%08d" % number, b"abc") for number in range(count)]
-        before = self._aof_bytes()
-        play(self._machines[0].port, 1, [list(round_trips(writes, set()))])
-        return (self._aof_bytes() - before) / count
-
-    def _aof_bytes(self) -> int:
-        # During a slow fsync, a server keeps writes in its buffer.
-        self.admins[0].call_all([("SET", "last", "write"), ("WAITAOF", 1, 0, 0)])
-        folder = Path(self.admins[0].call("CONFIG", "GET", "dir")[1].decode())
-        return sum(path.stat().st_size for path in folder.glob("appendonlydir/*"))
-
     def catch_up(self) -> list[float]:
         """Waits until the replicas have applied every write, and returns the CPU seconds of each node."""
         if self.admins[0].call_all([("SET", "last", "write"), ("WAIT", 2, TIMEOUT_S * 1000)])[1] != 2:
@@ -134,7 +132,7 @@ class _Shard:
 
 
 def deployed_ids() -> list[str]:
-    return [*(row_id for setting in _SETTINGS for row_id in setting.row_ids()), AOF_SIZE]
+    return [*(row_id for setting in _SETTINGS for row_id in setting.row_ids()), AOF_SIZE, STANDALONE_AOF_SIZE]
 
 
 def run_deployed(plan: Plan) -> Rows:
@@ -146,12 +144,36 @@ def run_deployed(plan: Plan) -> Rows:
             settings = [each for each in selected if each.mode.has_acks == has_acks]
             for case, group in groupby(settings, lambda each: each.case):
                 yield from _run_case(plan, case, list(group), shards)
-    if plan.selects(AOF_SIZE):
-        with ExitStack() as stack:
-            shards = [_Shard(program, stack, has_acks=False) for program in plan.programs]
-            count = plan.requests or _AOF_WRITES
-            sizes = {each.program.name: each.aof_bytes_per_write(count) for each in shards}
-        yield row_of(AOF_SIZE, " bytes", sizes)
+    for row_id in filter(plan.selects, (AOF_SIZE, STANDALONE_AOF_SIZE)):
+        count = plan.requests or _AOF_WRITES
+        sizes = {
+            each.name: _aof_bytes_per_write(each, count, is_deployed=row_id == AOF_SIZE)
+            for each in plan.programs
+        }
+        yield row_of(row_id, " bytes", sizes)
+
+
+def _aof_bytes_per_write(program: Program, count: int, *, is_deployed: bool) -> float:
+    """Sends writes of 41 bytes from one client, so that each is appended to the AOF on its own."""
+    writes = [(b"SET", b"key:%08d" % number, b"abc") for number in range(count)]
+    with ExitStack() as stack:
+        if is_deployed:
+            server = _Shard(program, stack, has_acks=False).primary.server
+        else:
+            options = "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"
+            server = stack.enter_context(running(program, *options))
+            for _ in range(2):
+                start_replica(server, stack, *options)
+        before = _aof_bytes(server)
+        play(server.port, 1, [list(round_trips(writes, set()))])
+        return (_aof_bytes(server) - before) / count
+
+
+def _aof_bytes(server: RunningServer) -> int:
+    # During a slow fsync, a server keeps writes in its buffer.
+    server.client.call_all([("SET", "last", "write"), ("WAITAOF", 1, 0, 0)])
+    folder = Path(server.client.call("CONFIG", "GET", "dir")[1].decode())
+    return sum(path.stat().st_size for path in folder.glob("appendonlydir/*"))
 
 
 def _run_case(plan: Plan, case: Case, settings: Sequence[_Setting], shards: Sequence[_Shard]) -> Rows:

@@ -13,7 +13,7 @@ from starling.tools.bench.results import Row, matches
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
-from starling.tools.bench.workloads.deployed import AOF_SIZE, MODES, RELAYED
+from starling.tools.bench.workloads.deployed import AOF_SIZE, MODES, RELAYED, STANDALONE_AOF_SIZE
 from starling.tools.bench.workloads.documents import COUNTER, TENFOLD
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.peers import MODULES_VARIABLE
@@ -217,8 +217,9 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         title = f"times the primary's CPU time, geometric mean of {len(costs)} rows"
         yield Headline("primary-cpu-mean", title, geometric_mean(costs.values()), at_most=1.0)
         yield _highest("primary-cpu-worst", "times the primary's CPU time, worst", costs, 1.2)
-    if AOF_SIZE in direct:
-        yield Headline(AOF_SIZE, "times the size of the AOF", 1 / direct[AOF_SIZE], at_most=1.4)
+    for row in (AOF_SIZE, STANDALONE_AOF_SIZE):
+        if row in direct:
+            yield Headline(row, f"times the size, {row}", 1 / direct[row], at_most=1.4)
     for pattern in (*(f"deployed:{mode.name}:*:rate" for mode in MODES), "deployed:*:p99", "deployed:*:cpu"):
         if some := [each for row, each in direct.items() if matches(row, pattern)]:
             yield Headline(pattern, f"ratio, geometric mean of {pattern}", geometric_mean(some))

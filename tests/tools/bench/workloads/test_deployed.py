@@ -59,7 +59,8 @@ def test_a_selected_setting_has_four_rows():
 
 
 @pytest.mark.e2e
-def test_the_aof_grows_by_at_least_the_size_of_each_write():
+@pytest.mark.parametrize("name", ["aof-size", "standalone-aof-size"])
+def test_the_aof_grows_by_at_least_the_size_of_each_write(name):
     redis = Program("Redis", (str(peer_program("redis-8.8")),))
-    (row,) = run_deployed(Plan([STARLING, redis], 1, 0, 0, requests=200, rows=["deployed:aof-size"]))
+    (row,) = run_deployed(Plan([STARLING, redis], 1, 0, 0, requests=200, rows=[f"deployed:{name}"]))
     assert round(row.value("Redis")) == 41 <= row.value("Starling")
