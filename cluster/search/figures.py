@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
+from starling.cluster.search.pages import DAMAGED
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.keyslot import SLOTS
 
@@ -56,7 +57,7 @@ class Figures(NamedTuple):
                         total.counts[name] += int(text)
                 seen.add(node_id)
         except ValueError:
-            raise CommandError("ERR A shard sent a damaged part of the result") from None
+            raise CommandError(DAMAGED) from None
         return total
 
 
