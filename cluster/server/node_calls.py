@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+LASTING_OBSTACLES: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
+"""These need an operator, unless a change is just spreading. So a request waits only BRIEF_WAIT_MS."""
+BRIEF_WAIT_MS: Final = 1000
 
 
 @dataclass(slots=True, eq=False)

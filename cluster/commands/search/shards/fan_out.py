@@ -14,7 +14,7 @@ from starling.cluster.commands.search.shards.messages import Answer, Question, d
 from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, TIMED_OUT, Calls, run_calls
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import OFFER
-from starling.cluster.server.node_calls import NodeCall, NodeCalls
+from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES, NodeCall, NodeCalls
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.slotset import ALL_SLOTS, without
@@ -27,10 +27,7 @@ if TYPE_CHECKING:
     from starling.cluster.search.steps import Steps
 
 _TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
-_LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
-"""The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
 _NOT_SERVED: Final = b"CLUSTERDOWN they have no serving owner, or a move is half open. See `starling status`"
-_BRIEF_WAIT_MS: Final = 1000
 _GRACE_MS: Final = 250
 """Lets a shard report its own timeout, before it counts as silent."""
 _PAUSE_MAX_MS: Final = 200
@@ -228,13 +225,13 @@ class FanOut:
     def _pause_ms(self, left: int) -> int:
         """Returns the wait before another round, or raises CommandError if the time is up."""
         core, now_ms = self._core, self._now_ms()
-        lasting = [each for each in self._obstacles.items() if each[1].startswith(_LASTING)]
+        lasting = [each for each in self._obstacles.items() if each[1].startswith(LASTING_OBSTACLES)]
         is_lasting = lasting or core.slot_map.uncovered  # Any such slot makes all shards decline.
         self._stuck_ms = self._stuck_ms or now_ms
         end_ms = min(self._deadline_ms, self._stuck_ms + self._ctx.server.options.standalone_wait_ms)
         if is_lasting:
             self._lasting_ms = self._lasting_ms or now_ms
-            end_ms = min(end_ms, self._lasting_ms + _BRIEF_WAIT_MS)
+            end_ms = min(end_ms, self._lasting_ms + BRIEF_WAIT_MS)
         elif not self._obstacles:  # A tunnel that reopens after a refusal is no progress.
             self._lasting_ms = 0
         if now_ms >= end_ms:

@@ -18,6 +18,7 @@ from starling.cluster.node.standalone.routing.splitting import split_returned
 from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
+from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.primitives import add_bytes, command_bytes
@@ -34,10 +35,7 @@ _REQUEST_BYTES: Final = 400
 _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
 _POLL_MS: Final = 50
-_BRIEF_WAIT_MS: Final = 1000
 _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
-_LASTING: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
-"""The obstacles that need an operator, unless a change is just spreading. They get only a brief wait."""
 
 
 def _nothing() -> None:
@@ -342,7 +340,7 @@ class Pipeline:
             )
             return False
         # BLPOP may have been blocked for hours since its last attempt.
-        if request.blocks() and now_ms - request.retried_ms > _BRIEF_WAIT_MS:
+        if request.blocks() and now_ms - request.retried_ms > BRIEF_WAIT_MS:
             request.retries = 0
         if not request.retries:
             request.waiting_since_ms = request.retried_ms = now_ms
@@ -365,8 +363,8 @@ class Pipeline:
         return is_opening or (is_pinned and not request.writes)
 
     def _time_out(self, request: Request, now_ms: int) -> bool:
-        is_lasting = request.obstacle.startswith(_LASTING)
-        limit_ms = _BRIEF_WAIT_MS if is_lasting else self._tunnels.server.options.standalone_wait_ms
+        is_lasting = request.obstacle.startswith(LASTING_OBSTACLES)
+        limit_ms = BRIEF_WAIT_MS if is_lasting else self._tunnels.server.options.standalone_wait_ms
         if request.obstacle not in self.overdue:
             if now_ms - request.waiting_since_ms < limit_ms:
                 return False
