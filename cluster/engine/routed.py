@@ -192,16 +192,17 @@ STREAM_CHECKS: Final[tuple[Check, ...]] = (
     *(_check_slots if check is checks.check_slot else check for check in checks.CHECKS),
 )
 
-ENTRY_CHECKS: Final[tuple[Check, ...]] = (
+_CLIENT_CHECKS: Final[tuple[Check, ...]] = (
     checks.check_protected,
     checks.check_authenticated,
     checks.check_shared_state,
     checks.check_acl,
     checks.check_subscriber_mode,
     checks.check_busy_script,
-    _check_routable,
 )
+
+ENTRY_CHECKS: Final[tuple[Check, ...]] = (*_CLIENT_CHECKS, _check_routable)
 """The entry node's role and data do not matter, or its LOADING would refuse another node's request."""
 
-FAN_OUT_CHECKS: Final[tuple[Check, ...]] = (*ENTRY_CHECKS[:-1], checks.check_replica_access)
+FAN_OUT_CHECKS: Final[tuple[Check, ...]] = (*_CLIENT_CHECKS, checks.check_replica_access)
 """The same holds for a search of all shards on a node's own port."""
