@@ -45,12 +45,13 @@ def restart_all_nodes(site):
             site.follow("procedures/restart.md", "Restart all nodes", host=name)
 
 
-def upgrade_all_nodes(site):
+def upgrade_all_nodes(site, before_each=lambda: None):
     procedure = "procedures/restart.md", "Upgrade all nodes"
     site.shell(f"echo {shlex.quote(shlex.join(NODE_COMMAND))} > starling_kv-new.whl")
     with _restarting_all(site):
         site.follow(*procedure, 1)
         for name in sorted(site.names, key=lambda name: site.primary_of(name) == name):
+            before_each()
             site.follow(*procedure, 2, 3, 4, host=name)
         site.follow(*procedure, 5)
     assert {site.info(name)["starling_version"] for name in site.names} == {STARLING_VERSION}

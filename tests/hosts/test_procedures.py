@@ -1,11 +1,13 @@
 """Follows docs/production.md and docs/procedures/ on the config files in deploy/."""
 
+import random
 import shlex
 
 import pytest
 
 from tests.apps.snippets import snippet
 from tests.hosts import procedures
+from tests.hosts.application import Application
 from tests.hosts.procedures import STOP_AND_START
 from tests.support import releases
 from tests.support.waiting import until
@@ -77,10 +79,25 @@ def test_stopping_the_whole_cluster_spares_nodes_that_cannot_save(site):
 
 
 @on("durable-3", "cache-6")
-def test_upgrade_all_nodes(blank_site):
-    blank_site.deploy(releases.node_command(releases.LATEST))
-    with blank_site.losing_nothing():
-        procedures.upgrade_all_nodes(blank_site)
+def test_upgrade_all_nodes_under_load_and_only_then_store_json(blank_site):
+    site = blank_site
+    site.deploy(releases.node_command(releases.LAST_WITHOUT_JSON))
+    application = Application(site, random.Random(1))
+
+    def write_json():
+        """Writes through each node to each shard."""
+        return {site.call(name, "JSON.SET", key, "$", "[1]")[0] for name in site.names for key in "abc"}
+
+    def check_that_json_is_refused():
+        for reply in write_json():
+            assert "unknown command" in reply or "JSON writes are refused" in reply
+
+    with application.working():
+        procedures.upgrade_all_nodes(site, before_each=check_that_json_is_refused)
+        assert site.call("a", "EXISTS", *"abc") == ["0"]
+        assert write_json() == {"OK"}
+    application.check()
+    assert [site.call("b", "JSON.GET", key) for key in "abc"] == [["[1]"]] * 3
 
 
 @on("durable-3", "cache-6")
