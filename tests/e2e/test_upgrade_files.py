@@ -239,7 +239,7 @@ def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_fil
 @pytest.mark.parametrize(("acks", "fsync"), [("1", "always"), ("0", "everysec")])
 @pytest.mark.ci_cases(1)
 def test_a_downgrade_after_a_crash_prefers_no_older_replica(tmp_path, release, acks, fsync):
-    """The stopped replica has an exact position, within the last run of the nodes that are killed."""
+    """The older release must find the position of the last write in the files of the killed nodes."""
     options = {"cluster-write-acks": acks, "appendfsync": fsync, "enable-debug-command": "yes"}
     with UnshardedCluster(tmp_path, **options, **persistence("yes")) as cluster:
         primary, (stopped, other) = cluster.wait_for_roles()
@@ -257,3 +257,26 @@ def test_a_downgrade_after_a_crash_prefers_no_older_replica(tmp_path, release, a
             wait_for_reads(cluster, owner)
             assert cluster.client(owner).call("INCR", "n") == count
             cluster.kill(owner, *replicas)
+
+
+def test_a_downgrade_after_a_crash_elects_no_damaged_copy(tmp_path):
+    options = {"cluster-write-acks": "0", "enable-debug-command": "yes"}
+    with UnshardedCluster(tmp_path, **options, **persistence("yes")) as cluster:
+        primary, replicas = cluster.wait_for_roles()
+        client = cluster.client(primary)
+        until("the AOFs", lambda: client.call_all([("INCR", "n"), ("WAITAOF", 1, 2, 2000)])[1] == [1, 2])
+        for port in cluster.ports:
+            cluster.client(port).call("CONFIG", "SET", "appendfsync", "always")
+        client.call("DEBUG", "PAUSE-CRON", "1")
+        for value in ["other"] * 20 + ["intact"]:
+            client.call_all([("SET", "key", value), ("WAITAOF", 1, 2, 0)])
+        cluster.signal(primary, signal.SIGSTOP)
+        cluster.kill(*replicas, primary)
+        files = cluster.node_dir(primary).folder.glob("appendonlydir/*.incr.aof")
+        (file,) = (each for each in files if b"intact" in each.read_bytes())
+        file.write_bytes(file.read_bytes().replace(b"intact", b"broken"))
+        cluster.local._command = releases.node_command(releases.LATEST)
+        cluster.restart(primary, *replicas)
+        owner, _ = cluster.wait_for_roles()
+        wait_for_reads(cluster, owner)
+        assert cluster.client(owner).call("GET", "key") == b"intact"

@@ -30,7 +30,8 @@ cdef class PositionAnnotations:
     cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
     cdef long long _run_bytes, _database, _batches, _batches_at_tick
-    cdef bint _had_field_expiry, _is_primary, _is_in_cluster
+    cdef bint _had_field_expiry, _is_primary
+    cdef public bint writes_runs
 
     cdef long long _flaws(self) noexcept
     @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
@@ -53,7 +54,7 @@ cdef class PositionAnnotations:
     cdef inline bint _begins_with(self, bytes prefix) noexcept
     cdef inline bint _is_in_same_stream(self) except -1
     cdef inline bint _is_usual_batch(self) except -1
-    @cython.locals(pending=bytearray, delta=bytearray, size_bytes=cython.longlong)
+    @cython.locals(pending=bytearray, delta=bytearray)
     cdef inline int _append_short_trailer(self) except -1
     cdef inline int _begin_batch(self) except -1
     @cython.locals(

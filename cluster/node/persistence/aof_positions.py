@@ -40,7 +40,9 @@ class PositionAnnotations:
     def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
-        self._backlog, self._is_in_cluster = backlog, server.options.cluster_enabled
+        self._backlog = backlog
+        self.writes_runs = not server.options.cluster_enabled
+        """Releases up to 1.2 skip short trailers, so after a downgrade they could elect a damaged copy."""
         self._divergence, self._formats = server.replication.divergence, server.replication.formats
         self._delta, self._fields = DeltaEncoder(), bytearray()
         self.crc = 0
@@ -114,7 +116,8 @@ class PositionAnnotations:
     def end_batch(self) -> None:
         """Must be called before the buffer is written."""
         self._batches += 1
-        if self._batches > _BATCHES_BEFORE_RUN and self._is_in_same_stream() and self._is_usual_batch():
+        may_be_short = self.writes_runs and self._batches > _BATCHES_BEFORE_RUN
+        if may_be_short and self._is_in_same_stream() and self._is_usual_batch():
             self._append_short_trailer()
         else:
             self.append()
@@ -235,7 +238,7 @@ class PositionAnnotations:
             and self._is_exact()
             and self._has_same_ids()
             and self._database == replication.database
-            and not self._is_checkpoint_due(self._batch_at)
+            and not self._is_checkpoint_due(self._aof_buffer.taken_bytes + len(self._aof_buffer.pending))
         )
 
     def _is_usual_batch(self) -> bool:
@@ -253,15 +256,11 @@ class PositionAnnotations:
     def _append_short_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer
         pending, delta = aof_buffer.pending, self._delta.finish()
-        size_bytes = len(pending)
         self.position_offset = replication.offset if self._is_primary else replication.data_offset
-        if self._is_in_cluster:
-            # Releases up to 1.2 skip short trailers, and need this to elect the newest copy after a crash.
-            add_number(pending, b"#REPL:", self.position_offset, b"\r\n")
         if not self._run_bytes:
-            pending += run_header(self._stream_offset, self._database, is_primary=self._is_primary)
-        if len(pending) > size_bytes:
-            add_instruction(delta, ord("s"), len(pending) - size_bytes)
+            header = run_header(self._stream_offset, self._database, is_primary=self._is_primary)
+            pending += header
+            add_instruction(delta, ord("s"), len(header))
         self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.taken_bytes, delta, self.crc)
         self._run_bytes += aof_buffer.taken_bytes + len(pending) - self._batch_at
         self._begin_batch()
