@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-STARLING_VERSION = "1.2.0"
+STARLING_VERSION = "1.3.0"
 """`make docs` copies it to pyproject.toml, the Dockerfile and the Helm chart."""
 REDIS_VERSION = "7.4.7"
 REDIS_VERSION_NUMBER = 0x00070407
