@@ -280,3 +280,25 @@ def test_a_downgrade_after_a_crash_elects_no_damaged_copy(tmp_path):
         owner, _ = cluster.wait_for_roles()
         wait_for_reads(cluster, owner)
         assert cluster.client(owner).call("GET", "key") == b"intact"
+
+
+@pytest.mark.release
+def test_the_short_trailers_of_a_crashed_cluster_are_verified(tmp_path):
+    options = {"appendfsync": "always", "enable-debug-command": "yes", **persistence("yes")}
+    with UnshardedCluster(
+        tmp_path, command=releases.node_command(releases.CLUSTER_RUNS), **options
+    ) as cluster:
+        primary, replicas = cluster.wait_for_roles()
+        cluster.client(primary).call("DEBUG", "PAUSE-CRON", "1")
+        for _ in range(20):
+            cluster.client(primary).call("INCR", "n")
+        cluster.signal(primary, signal.SIGSTOP)
+        cluster.kill(*replicas, primary)
+        files = cluster.node_dir(primary).folder.glob("appendonlydir/*.incr.aof")
+        assert any(b"#RUN:" in each.read_bytes() for each in files)
+        cluster.local._command = NODE_COMMAND
+        cluster.restart(primary, *replicas)
+        owner, _ = cluster.wait_for_roles()
+        wait_for_reads(cluster, owner)
+        assert cluster.client(owner).call("INCR", "n") == 21
+        assert "has every write that this node has acknowledged" in cluster.log(primary)

@@ -31,6 +31,8 @@ LATEST = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
 """The commit of release 1.2, the first with `status --can-stop` and the production config files."""
 LAST_WITHOUT_JSON = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
 """Release 1.2 again, for the tests that need it even when it is no longer the latest."""
+CLUSTER_RUNS = "0315e3fb3533c9209b5f01c619f909b3c9b14d94"
+"""A commit between releases 1.2 and 1.3, whose cluster nodes wrote runs of short AOF trailers."""
 # The latest release comes first, because CI runs the first case of a costly test.
 SHARING = (LATEST, FIRST_CHECKSUMMED, FIRST_SHARING)
 UNSHARDED = (*SHARING, FIRST_UNSHARDED)
