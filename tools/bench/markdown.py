@@ -19,6 +19,8 @@ def comparison(title: str, rows: Sequence[Record], describe: Callable[[Record], 
         unit = _UNITS.get(each.unit, f" {each.unit}")
         if title.startswith("CPU time"):
             unit = unit.removesuffix(" of CPU time")
+        elif title.startswith("Share"):
+            unit = ""
         figures = (text and f"{Decimal(text):,}{unit}" for text in (each.starling, each.redis, each.valkey))
         lines.append((describe(each), *figures, each.ratio))
     filled = [column for column in zip(*lines, strict=True) if any(column[1:])]

@@ -18,7 +18,8 @@ from starling.tools.bench.workloads.sections import WORKLOADS
 from starling.tools.bench.workloads.sharded_search import NODES, SUBJECTS, costs_by_query
 
 _DIRECT = "deployed:(?!relayed).*"
-_MAIN_JSON_ROWS = r"json\.([gs]et:(whole|member|filter|descent)|numincrby|arrappend|merge):(200b|10kb|1mb)"
+_MAIN_JSON_ROWS = r"json\.([gs]et:(whole|member|filter|descent)|numincrby|arrappend|merge):10kb"
+_MAIN_SEARCH_ROWS = r"search\.((tag|range|text|sorted|write|.*knn.*):25k|.*knn:250k)"
 _SUMMARIES = {
     "Three nodes with an AOF, without pipelining": (
         ("Throughput overall", "deployed", f"{_DIRECT}:rate"),
@@ -96,6 +97,7 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
     tables = {
         "Throughput of three nodes": select("deployed", f"{sets}:rate"),
         "CPU time per request on their primary": select("deployed", f"{sets}:primary-cpu"),
+        "Growth of a primary's AOF per write": select("deployed", ".*aof-size"),
         "Instructions per request with two replicas": select("instructions", ".*:executed"),
         "CPU time per request in applications": select("mixes") + select("production", "production:all:.*"),
         "CPU time per script call": select("lua"),
@@ -103,9 +105,9 @@ def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
         "CPU time of other commands, worst ratios": worst_first(others)[:_SLOWEST],
         "Memory per string or element, worst ratios": worst_first(select("shapes"))[:_LARGEST],
         "CPU time of JSON commands": select("json", _MAIN_JSON_ROWS),
-        "Memory per JSON document": select("json", r"json\.memory:.*"),
-        "CPU time of Search requests": select("search", r"search\.(tag|range|text|sorted|write|.*knn.*):.*"),
-        "Indexes, per document": select("search", ".*(build|memory):.*"),
+        "Memory per JSON document": select("json", r"json\.memory:.*:10kb"),
+        "CPU time of Search requests": select("search", _MAIN_SEARCH_ROWS),
+        "Indexes, per document": select("search", ".*(build|memory):25k"),
         "Share of the ten nearest vectors found": select("search", ".*recall:.*"),
     }
     yield from (comparison(title, some, _subject) for title, some in tables.items())
