@@ -52,7 +52,8 @@ _SUMMARIES = {
         ("Memory", "json", r"json\.memory:.*"),
     ),
     "Search, beside Redis with RediSearch": (
-        ("CPU time of queries", "search", r"search\.(tag|range|text|sorted|aggregate).*"),
+        ("CPU time of queries without sorting", "search", r"search\.(tag|range|text|aggregate).*"),
+        ("CPU time of sorted queries", "search", r"search\.sorted.*"),
         ("CPU time of vector queries", "search", ".*-(knn|filtered).*"),
         ("CPU time of indexing", "search", ".*(build|write):.*"),
         ("Memory of indexes", "search", ".*memory:.*"),
