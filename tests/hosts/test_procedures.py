@@ -1,6 +1,7 @@
 """Follows docs/production.md and docs/procedures/ on the config files in deploy/."""
 
 import random
+import re
 import shlex
 
 import pytest
@@ -9,7 +10,7 @@ from tests.apps.snippets import snippet
 from tests.hosts import procedures
 from tests.hosts.application import Application
 from tests.hosts.procedures import STOP_AND_START
-from tests.support import releases
+from tests.support import manual, releases
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(900), pytest.mark.xdist_group("procedures")]
@@ -64,6 +65,21 @@ def test_stop_and_start_the_whole_cluster_with_long_delays(site):
     assert not site.missing()
     assert site.member_ids() == members
     assert "db0" not in site.info(spare)
+
+
+@on("durable-3")
+def test_starting_the_whole_cluster_waits_for_a_failed_replica(site):
+    (condition,) = re.findall(r"until (starling .*?); do", manual.section(*STOP_AND_START))
+    site.follow(*STOP_AND_START, 1, 2, 3)
+    site.follow(*STOP_AND_START, 5, hosts="a b")
+    until(
+        "the check to pass",
+        lambda: "node-failed" in site.shell("starling check a:7000"),
+        despite=(AssertionError,),
+    )
+    assert site.shell(f"{condition} || echo waits").endswith("waits\n")
+    site.follow(*STOP_AND_START, 5, 6, hosts="c")
+    assert not site.missing()
 
 
 @on("cache-3")
