@@ -139,7 +139,8 @@ def check(
     """List the findings about a Starling, Redis or Valkey cluster, each with its remedy.
 
     Exits with code 1 if a finding is critical or an error: for example, if the nodes disagree on the slots, a
-    slot is open or not covered, a primary needs an operator, or a replica cannot sync.
+    slot is open or not covered, a primary needs an operator, or a replica cannot sync. As in redis-cli, open
+    slots and members that do not answer are labeled [WARNING], although they are errors.
 
     With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
     keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
