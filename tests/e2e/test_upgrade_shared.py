@@ -114,3 +114,42 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(
             )
         cluster.replace(port, upgrade=False)
         check()
+
+
+@pytest.mark.parametrize("has_dates", [True, False], ids=["same-disks", "without-dates"])
+@pytest.mark.ci_cases(1)
+def test_rules_that_1_2_drops_do_not_bring_back_a_revoked_permission(tmp_path, by_tls, has_dates):
+    cluster = MixedUnshardedCluster(tmp_path / "cluster", releases.LAST_WITHOUT_JSON, tls=by_tls)
+    for user in ("upgraded", "downgraded", "rotated"):
+        edit_files(cluster, f"user {user} on >x ~* +@all -@json -FT.CREATE (~a +get +@search)")
+
+    def share(*change):
+        cluster.client(cluster.port).call("CLUSTER", "SHARED", "ACL", "SETUSER", *change)
+
+    def allowed(*request):
+        return [cluster.client(port).call("ACL", "DRYRUN", *request) == b"OK" for port in cluster.ports]
+
+    def restart_all(*, upgrade):
+        """Also edits a directive, to know when the cluster has adopted the edits that it has found."""
+        cluster.kill(*cluster.ports)
+        cluster.upgraded = {*cluster.ports} if upgrade else set()
+        for node_dir in cluster.local.node_dirs:
+            node_dir.add_config(f"slowlog-max-len {2 + upgrade}")
+            if not has_dates:
+                (node_dir.folder / "nodes.conf.own").unlink()
+        for port in cluster.ports:
+            cluster.restart(port)
+        cluster.wait_until_ok(60)
+        until("the edit", lambda: shared_value(cluster, b"slowlog-max-len") == b"%d" % (2 + upgrade))
+
+    with cluster:
+        cluster.wait_for_status("a stable cluster", lambda status: status.is_stable)
+        cluster.client(cluster.port).call("CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", "1")
+        share("upgraded", "-flushall")
+        share("rotated", ">y")
+        restart_all(upgrade=True)
+        until("the rules to apply", lambda: not any(allowed("rotated", "JSON.GET", "key")))
+        assert not any(allowed("upgraded", "FLUSHALL"))
+        share("downgraded", "-flushall")
+        restart_all(upgrade=False)
+        assert not any(allowed("upgraded", "FLUSHALL") + allowed("downgraded", "FLUSHALL"))

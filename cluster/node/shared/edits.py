@@ -28,6 +28,7 @@ from starling.cluster.node.shared.own_values import (
     OFF,
     Fingerprints,
     Part,
+    aliases_in_1_2,
     directive_values,
     fingerprints,
     rival,
@@ -95,8 +96,9 @@ class EditTracker:
         if overwritten is not None:
             self._saved_users.get(key, {}).pop(part, None)
         line = default_user.loaded_line(self.state) if key == REQUIREPASS and self._file.was_readable else ()
+        aliases = aliases_in_1_2(key, [self._values.get(key)], self._content.get(*key).value)
         return dating.date(
-            self._content, dating.ChangedPart(key, part, items, last, is_seen, overwritten, line)
+            self._content, dating.ChangedPart(key, part, items, last, is_seen, overwritten, line, aliases)
         )
 
     def _keys(self, kind: Kind) -> list[Key]:

@@ -101,6 +101,8 @@ class Replacement(NamedTuple):
     """Whether the author's configuration has the entry."""
     is_adopted: bool
     """Whether the change shares an edit that all members have."""
+    aliases: dict[str, str]
+    """The fingerprints by which an earlier release recognizes the replaced parts after a downgrade."""
 
 
 def history_entry(content: Content, change: Replacement) -> dict[Key, bytes | None]:
@@ -144,7 +146,7 @@ def _replaced(change: Replacement, old: Fingerprints, untouched: set[Part]) -> l
     replaced = [one for part, items in earlier if items != new.get(part) for one in items if one not in valid]
     if (Part.PASSWORDS, []) in earlier and new.get(Part.PASSWORDS):
         replaced.append(NO_PASSWORDS)
-    return replaced
+    return replaced + [change.aliases[each] for each in replaced if each in change.aliases]
 
 
 def _newest(history: list[str]) -> list[str]:

@@ -5,7 +5,8 @@ An edit of a user's permissions must not bring back the old password or the `on`
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from functools import lru_cache
 from hashlib import sha256
@@ -23,6 +24,8 @@ from starling.cluster.server.shared.entries import (
 )
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import DIRECTIVES, ServerOptions
+
+_DROPPED_BY_1_2: Final = re.compile(rb" [+-](@json|@search|(json|ft)\.[^ )]*)")
 
 
 class Part(StrEnum):
@@ -86,6 +89,23 @@ NOPASS: Final = [fingerprint(Part.PASSWORDS, b"nopass")]
 def fingerprints(key: Key, value: bytes | None) -> Fingerprints:
     found = parts(key, value).items()
     return {part: sorted(fingerprint(part, item) for item in items) for part, items in found}
+
+
+def aliases_in_1_2(key: Key, values: Iterable[bytes | None], shared: bytes | None) -> dict[str, str]:
+    """Maps the fingerprints of a user's permissions to those that releases up to 1.2 compute for them.
+
+    Those releases drop the rules for JSON and Search, so after an upgrade or a downgrade an unchanged line
+    would look edited. A value that differs from the `shared` one only in such rules gets no alias, because an
+    edit of just these rules must apply.
+    """
+
+    def of(value: bytes) -> str:
+        return fingerprints(key, value)[Part.VALUE][0]
+
+    affected = (each for each in values if key[0] == Kind.USER and each and _DROPPED_BY_1_2.search(each))
+    found = {of(each): of(_DROPPED_BY_1_2.sub(b"", each)) for each in affected}
+    valid = of(_DROPPED_BY_1_2.sub(b"", shared)) if shared and found else ""
+    return {item: alias for item, alias in found.items() if alias != valid}
 
 
 def whole_fingerprint(key: Key, values: Mapping[Key, bytes | None]) -> str:

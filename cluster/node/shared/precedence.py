@@ -14,6 +14,7 @@ from starling.cluster.node.shared.history import ADOPTED, Replacement, history_e
 from starling.cluster.node.shared.own_file import OwnFile
 from starling.cluster.node.shared.own_state import version_of
 from starling.cluster.node.shared.own_values import (
+    aliases_in_1_2,
     directive_values,
     fingerprints,
     parts_set_by,
@@ -143,5 +144,7 @@ class Precedence:
             *map(parts_set_by, draft.rules.get(key, ()))
         )
         is_stated = key == DEFAULT_USER or (key in own.written and key in own.values)
-        change = Replacement(key, new, current, earlier, set_parts, is_stated, is_adopted)
+        values = in_force, draft.content.get(*key).value, own.values.get(key)
+        aliases = aliases_in_1_2(key, values, draft.written[key])
+        change = Replacement(key, new, current, earlier, set_parts, is_stated, is_adopted, aliases)
         draft.written |= history_entry(draft.content, change)

@@ -1,6 +1,7 @@
 """The commands and ACL categories of newer Redis and Valkey releases that Starling does not have.
 
-Their ACL files may name them. Allowing or denying such a command changes nothing.
+Their ACL files may name them. Allowing or denying such a command changes nothing. Implementing one changes
+how an existing `user` line is parsed, which `aliases_in_1_2()` keeps from counting as an edit.
 """
 
 from __future__ import annotations
