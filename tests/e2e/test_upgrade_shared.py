@@ -116,40 +116,78 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(
         check()
 
 
-@pytest.mark.parametrize("has_dates", [True, False], ids=["same-disks", "without-dates"])
-@pytest.mark.ci_cases(1)
-def test_rules_that_1_2_drops_do_not_bring_back_a_revoked_permission(tmp_path, by_tls, has_dates):
-    cluster = MixedUnshardedCluster(tmp_path / "cluster", releases.LAST_WITHOUT_JSON, tls=by_tls)
-    for user in ("upgraded", "downgraded", "rotated"):
-        edit_files(cluster, f"user {user} on >x ~* +@all -@json -FT.CREATE (~a +get +@search)")
+class UsersWithJsonRules(MixedUnshardedCluster):
+    """Starts on release 1.2, which drops the JSON and Search rules from the lines of these users."""
 
-    def share(*change):
-        cluster.client(cluster.port).call("CLUSTER", "SHARED", "ACL", "SETUSER", *change)
+    def __init__(self, folder, *users, **options):
+        super().__init__(folder, releases.LAST_WITHOUT_JSON, **options)
+        self._restarts = 0
+        for user in users:
+            edit_files(self, f"user {user} on >x ~* +@all -@json -FT.CREATE (~a +get +@search)")
 
-    def allowed(*request):
-        return [cluster.client(port).call("ACL", "DRYRUN", *request) == b"OK" for port in cluster.ports]
+    def __enter__(self):
+        super().__enter__()
+        self.wait_for_status("a stable cluster", lambda status: status.is_stable)
+        self.share("CONFIG SET slowlog-max-len 0")
+        return self
 
-    def restart_all(*, upgrade):
+    def share(self, change):
+        self.client(self.port).call("CLUSTER", "SHARED", *change.split())
+
+    def permits(self, *request):
+        return any(self.client(port).call("ACL", "DRYRUN", *request) == b"OK" for port in self.ports)
+
+    def config_files(self):
+        return {
+            path: path.read_text() for each in self.local.node_dirs for path in each.folder.glob("redis.conf")
+        }
+
+    def restart_all(self, *, upgrade, has_dates=True):
         """Also edits a directive, to know when the cluster has adopted the edits that it has found."""
-        cluster.kill(*cluster.ports)
-        cluster.upgraded = {*cluster.ports} if upgrade else set()
-        for node_dir in cluster.local.node_dirs:
-            node_dir.add_config(f"slowlog-max-len {2 + upgrade}")
+        self._restarts += 1
+        self.share(f"CONFIG SET acllog-max-len {self._restarts}")  # This makes the nodes read their files.
+        self.kill(*self.ports)
+        self.upgraded = {*self.ports} if upgrade else set()
+        edit_files(self, f"slowlog-max-len {self._restarts}")
+        for port in self.ports:
             if not has_dates:
-                (node_dir.folder / "nodes.conf.own").unlink()
-        for port in cluster.ports:
-            cluster.restart(port)
-        cluster.wait_until_ok(60)
-        until("the edit", lambda: shared_value(cluster, b"slowlog-max-len") == b"%d" % (2 + upgrade))
+                (self.node_dir(port).folder / "nodes.conf.own").unlink()
+            self.restart(port)
+        self.wait_until_ok(60)
+        until("the edit", lambda: int(shared_value(self, b"slowlog-max-len")) == self._restarts)
 
-    with cluster:
-        cluster.wait_for_status("a stable cluster", lambda status: status.is_stable)
-        cluster.client(cluster.port).call("CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", "1")
-        share("upgraded", "-flushall")
-        share("rotated", ">y")
-        restart_all(upgrade=True)
-        until("the rules to apply", lambda: not any(allowed("rotated", "JSON.GET", "key")))
-        assert not any(allowed("upgraded", "FLUSHALL"))
-        share("downgraded", "-flushall")
-        restart_all(upgrade=False)
-        assert not any(allowed("upgraded", "FLUSHALL") + allowed("downgraded", "FLUSHALL"))
+
+@pytest.mark.parametrize("case", ["same-disks", "without-dates", "restored-files", "other-channel-default"])
+@pytest.mark.ci_cases(1)
+def test_rules_that_1_2_drops_do_not_bring_back_a_revoked_permission(tmp_path, by_tls, case):
+    with UsersWithJsonRules(tmp_path / "cluster", "up", "down", "rotated", tls=by_tls) as cluster:
+        if case == "other-channel-default":
+            edit_files(cluster, "acl-pubsub-default allchannels")
+            cluster.restart_all(upgrade=False)
+        cluster.share("ACL SETUSER rotated >y")
+        for user, upgrade in (("up", True), ("down", False)):
+            cluster.share(f"ACL SETUSER {user} -flushall")
+            # Release 1.2 takes a saved line with such rules for an edit, and forgets what it overwrote.
+            if case == "restored-files" and upgrade:
+                files = cluster.config_files()
+                for port in cluster.ports:
+                    cluster.client(port).call("CONFIG", "REWRITE")
+                cluster.restart_all(upgrade=upgrade)
+                assert cluster.config_files() != files
+                for path, text in files.items():
+                    path.write_text(text)
+            cluster.restart_all(upgrade=upgrade, has_dates=case != "without-dates")
+            if upgrade and case in ("same-disks", "without-dates"):
+                until("the rules to apply", lambda: not cluster.permits("rotated", "JSON.GET", "key"))
+            assert not (cluster.permits("up", "FLUSHALL") or cluster.permits(user, "FLUSHALL"))
+
+
+@pytest.mark.release
+def test_an_upgrade_loads_an_edit_that_1_2_has_seen(tmp_path, by_tls):
+    with UsersWithJsonRules(tmp_path / "cluster", "app", tls=by_tls) as cluster:
+        cluster.share("ACL SETUSER app -keys")
+        cluster.share("ACL SETUSER app +keys")
+        for path, text in cluster.config_files().items():
+            path.write_text(text.replace("-@json", "-@json -keys"))
+        cluster.restart_all(upgrade=True)
+        assert not cluster.permits("app", "KEYS", "*")

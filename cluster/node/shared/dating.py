@@ -71,7 +71,7 @@ def _date_edit(found: ChangedPart, version: int, shared: Fingerprints, history: 
     left_over, is_seen = _compare_with_last(found, version, valid)
     replaced = set() if is_seen else set(history)
     if not is_seen:
-        replaced |= {item for item, alias in found.aliases.items() if alias in left_over | replaced}
+        replaced |= {item for item, alias in found.aliases.items() if alias in replaced}
     retired = (left_over | replaced).intersection(found.items).difference(valid)
     if _has_nothing_new(found, left_over, replaced, retired) or (Part.ABSENT in shared and not is_seen):
         return Dated(found.items, is_certain=is_seen)

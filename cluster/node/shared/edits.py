@@ -75,6 +75,8 @@ class EditTracker:
         self.has_history = file.exists
         self.configuration: Configuration | None = None
         self._stated: dict[Key, Fingerprints] = {}
+        self._lines: Mapping[Key, bytes] = {}
+        """The users from which the latest fingerprints were computed."""
         self._saved_users: dict[Key, Fingerprints] = {}
         self._wait: Wait | None = None
         """Waits for the read that is in progress."""
@@ -86,17 +88,30 @@ class EditTracker:
         file, lacks_line = self._file, self.configuration is not None and DEFAULT_USER not in self._stated
         return OwnState(self._values, file.loaded, file.written, self._content, self._saved_users, lacks_line)
 
+    def parse_users(self, options: ServerOptions, acl_text: str) -> Mapping[Key, Fingerprints]:
+        """Returns the parts that the users' lines state. Raises UserError."""
+        self._lines, stated = stated_users(options.user, acl_text, all_channels=self._file.all_channels)
+        return stated
+
+    def aliases(self, key: Key, shared: bytes | None, *values: bytes | None) -> dict[str, str]:
+        """Returns release 1.2's fingerprints of a user's line, and of further `values` of that user."""
+        return aliases_in_1_2(key, (self._lines.get(key), *values), shared)
+
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
         """Dates the `items` of a part whose previous state was `last`. `is_seen` says that the node knows
         them to have appeared after the shared value.
         """
         if last is not None and last.fingerprints == items:
             return last
-        overwritten = self._file.overwritten.pop(_name(key, part), {}).get(" ".join(items))
+        aliases = self.aliases(key, self._content.get(*key).value)
+        items_in_1_2 = [aliases.get(each, each) for each in items]
+        if last is not None and last.fingerprints == items_in_1_2 and not is_seen:
+            return last._replace(fingerprints=items)
+        versions = self._file.overwritten.pop(_name(key, part), {})
+        overwritten = versions.get(" ".join(items), versions.get(" ".join(items_in_1_2)))
         if overwritten is not None:
             self._saved_users.get(key, {}).pop(part, None)
         line = default_user.loaded_line(self.state) if key == REQUIREPASS and self._file.was_readable else ()
-        aliases = aliases_in_1_2(key, [self._values.get(key)], self._content.get(*key).value)
         return dating.date(
             self._content, dating.ChangedPart(key, part, items, last, is_seen, overwritten, line, aliases)
         )
@@ -203,10 +218,7 @@ class EditTracker:
         if is_readable and found[0] is not last:
             options, acl_text = found[0]
             try:
-                self._stated = {
-                    **stated_directives(options),
-                    **stated_users(options.user, acl_text, all_channels=self._file.all_channels),
-                }
+                self._stated = {**stated_directives(options), **self.parse_users(options, acl_text)}
                 self.configuration = found[0]
                 self._see(self._stated)
             except UserError:

@@ -148,10 +148,11 @@ def parsed_users(directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_
 @lru_cache(maxsize=1)
 def stated_users(
     directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_channels: bool
-) -> Mapping[Key, Fingerprints]:
-    """Returns the parts that the users' lines state. Raises UserError."""
+) -> tuple[Mapping[Key, bytes], Mapping[Key, Fingerprints]]:
+    """Returns the users, and the parts that their lines state. Raises UserError."""
     users = parsed_users(directives, acl_text, all_channels=all_channels)
-    found = {key: fingerprints(key, value) for key, value in user_values(users).items()}
+    values = user_values(users)
+    found = {key: fingerprints(key, value) for key, value in values.items()}
     lines = [
         *(line.split()[:2] for line in acl_text.split("\n")),
         *(["user", each[0]] for each in directives),
@@ -160,4 +161,4 @@ def stated_users(
         del found[DEFAULT_USER]
     elif users.default.needs_password and not users.default.passwords:
         del found[DEFAULT_USER][Part.PASSWORDS]  # That is how a password from requirepass-file is saved.
-    return found
+    return values, found

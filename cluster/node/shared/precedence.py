@@ -14,12 +14,10 @@ from starling.cluster.node.shared.history import ADOPTED, Replacement, history_e
 from starling.cluster.node.shared.own_file import OwnFile
 from starling.cluster.node.shared.own_state import version_of
 from starling.cluster.node.shared.own_values import (
-    aliases_in_1_2,
     directive_values,
     fingerprints,
     parts_set_by,
     stated_directives,
-    stated_users,
     whole_fingerprint,
 )
 from starling.cluster.node.world import World
@@ -58,7 +56,7 @@ class Precedence:
     def take_users(self, content: Content, users: Users, acl_text: str) -> None:
         """Takes the node's own users, at startup and after ACL LOAD."""
         is_start = DEFAULT_USER not in self.own
-        stated = stated_users(self._options.user, acl_text, all_channels=self.file.all_channels)
+        stated = self.tracker.parse_users(self._options, acl_text)
         for key in [key for key in self.own if key[0] == Kind.USER]:
             del self.own[key]
         self.own |= user_values(users)
@@ -145,6 +143,6 @@ class Precedence:
         )
         is_stated = key == DEFAULT_USER or (key in own.written and key in own.values)
         values = in_force, draft.content.get(*key).value, own.values.get(key)
-        aliases = aliases_in_1_2(key, values, draft.written[key])
+        aliases = self.tracker.aliases(key, draft.written[key], *values)
         change = Replacement(key, new, current, earlier, set_parts, is_stated, is_adopted, aliases)
         draft.written |= history_entry(draft.content, change)
