@@ -2,8 +2,8 @@
 
 A running node cannot see the flags and variables of its next start, or the template from which a start script
 writes its files. A node with an empty disk has no dates at all. For these cases, the shared state keeps a
-*history* of each entry: the fingerprints of its last 256 replaced passwords and 16 other replaced values.
-That includes the values in the files of the change's *author*, the node that submitted it.
+*history* of each entry: the fingerprints of its last 256 replaced passwords and at least 16 other replaced
+values. That includes the values in the files of the change's *author*, the node that submitted it.
 
 A configured value that is in the history counts as outdated. The exception is a rollback: if the entry's
 latest change was this node's own edit, the node may go back to a replaced value.
@@ -31,7 +31,8 @@ _SET_PARTS: Final = "="
 """In a history, this prefix lists the parts that the last change has set, even if to their old values.
 Without any parts, it only shows that a history is being kept for the entry.
 """
-_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
+_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, Part.ENABLED: 2}
+"""The fingerprints that a history keeps of each part. Permissions that have an alias take two."""
 
 
 def edits_key(node_id: str) -> Key:

@@ -395,6 +395,20 @@ def test_an_old_template_rolls_back_only_what_an_edit_has_changed(configured):
     assert cluster.valid("app") == ["B"] * 3
 
 
+@pytest.mark.parametrize("rule", ["-keys", "-@json"])
+def test_an_old_template_restores_none_of_the_last_16_replaced_permissions(configured, rule):
+    cluster = configured(acl=[f"user app on >A +@all {rule}"])
+    cluster.do("ACL SETUSER app -flushall")
+    for host in cluster.hosts:
+        cluster.do("ACL SAVE", host)
+    cluster.roll()
+    for channel in range(15):
+        cluster.do(f"ACL SETUSER app &{channel}")
+    cluster.edit("user app ", f"on >A +@all {rule}", ACL)
+    cluster.roll("blank")
+    assert all(b"-flushall" in user_value(user(host, "app")) for host in cluster.hosts)
+
+
 def test_channels_that_a_user_has_by_default_can_be_revoked(configured):
     cluster = configured("acl-pubsub-default allchannels", acl=["user edited on"])
     cluster.edit("user app ", "on", ACL)
