@@ -131,10 +131,11 @@ class Eviction:
         written_bytes, memory.written_bytes = memory.written_bytes, 0
         if server.loading or not server.limits_memory():
             return True
-        over = memory.limited_bytes() - limit_bytes
-        is_paused = over > 0 and server.paused(writes=True)
         if limit_bytes != self._headroom_maxmemory:
             self._had_room = False
+            memory.recount()  # At startup, the last measurement may include the loader's buffers.
+        over = memory.limited_bytes() - limit_bytes
+        is_paused = over > 0 and server.paused(writes=True)
         if over > 0 and self._had_room:
             over = self._confirm(between_requests)
         if memory.cached_until_ns < self._evicting_until_ns:

@@ -69,6 +69,18 @@ def test_writes_over_the_limit_evict_the_least_recently_used_keys() -> None:
     assert local.call("EXISTS", "k49", "k48") == 2
 
 
+def test_a_new_limit_is_not_checked_against_an_earlier_measurement() -> None:
+    local = limited("allkeys-lru", 10)
+    local.call("SET", "k", VALUE)
+    measure = local.host.measure
+    local.host.measure = lambda: Allocated(0, 1 << 30, cached_until_ns=1 << 62)
+    assert local.server.memory.used_bytes() > 1 << 29
+    local.host.measure = measure
+    local.call("CONFIG", "SET", "maxmemory", 9 * KEY_BYTES)
+    assert local.call("SET", "other", VALUE) == OK
+    assert local.call("EXISTS", "k", "other") == 2
+
+
 def test_a_read_evicts_too() -> None:
     local = limited("allkeys-random", 100)
     for number in range(50):
