@@ -150,10 +150,13 @@ class Client:
         if not requests:
             return []
         replies = self._exchange(requests, timeout_s)
-        is_logged_out = all(isinstance(each, ServerError) and each.code == "NOAUTH" for each in replies)
-        if is_logged_out and not self._is_pinned and self._access.other_passwords():
-            self.close()  # A node that catches up with a shared password ends the earlier logins.
-            return self._exchange(requests, timeout_s)
+        # A node that catches up with a shared password ends the earlier logins, even within a pipeline.
+        ran = len(replies)
+        while ran and isinstance(last := replies[ran - 1], ServerError) and last.code == "NOAUTH":
+            ran -= 1
+        if ran < len(replies) and not self._is_pinned and self._access.other_passwords():
+            self.close()
+            replies[ran:] = self._exchange(requests[ran:], timeout_s)
         return replies
 
     def _exchange(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> list[Any]:

@@ -106,6 +106,14 @@ def test_password_for_a_server_without_one_is_ignored(server: Scripted) -> None:
     client.close()
 
 
+def test_a_pipeline_continues_with_the_new_password_where_its_login_ended(server: Scripted) -> None:
+    login = [b"-WRONGPASS invalid\r\n", b"+OK\r\n"]
+    server.replies = [b"+OK\r\n", b":1\r\n-NOAUTH Authentication required.\r\n", *login, b":2\r\n"]
+    with closing(Client(server.address, Access(("old",), other_passwords=lambda: ["new"]))) as client:
+        assert client.pipeline([("INCR", "first"), ("INCR", "second")]) == [1, 2]
+    assert server.received[-1] == b"*2\r\n$4\r\nINCR\r\n$6\r\nsecond\r\n"
+
+
 def test_wrong_password_raises(server: Scripted) -> None:
     server.replies = [b"-WRONGPASS invalid username-password pair or user is disabled.\r\n"]
     with pytest.raises(ServerError, match="WRONGPASS"):
