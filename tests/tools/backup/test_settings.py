@@ -40,7 +40,8 @@ def test_a_cluster_that_is_managed_by_hand_is_changed_node_by_node(nodes, starli
     where, file = at(nodes.nodes[0].port), tmp_path / "library.lua"
     file.write_text(LIBRARY)
     assert "on 6 nodes" in starling("config", "set", where, "maxmemory", "4gb")
-    assert "will not inherit" in starling("acl", "setuser", where, "app", *RULES[0].split())
+    output = starling("acl", "setuser", where, "app", *RULES[0].split())
+    assert "will not inherit" in output and "save it (--save)" in output
     assert "greetings on 3 nodes" in starling("function", "load", where, file)
     assert starling("config", "get", where, "maxmemory") == "maxmemory 4294967296\n"
     assert "user app on <secret 1> ~app:* +@all -@dangerous\n" in starling("acl", "list", where)
@@ -86,7 +87,8 @@ def test_the_shared_state_is_backed_up_and_restored_on_request(server, starling,
     )
     assert "pass --with-settings" in starling("restore", at(plain.port), folder, "-y")
     assert plain.call("ACL", "USERS") == [b"default", b"gone"]
-    assert "will not inherit" in starling("restore", at(plain.port), folder, "-y", "--with-settings")
+    output = starling("restore", at(plain.port), folder, "-y", "--with-settings")
+    assert "will not inherit" in output and "add it to each node's config or ACL file" in output
     assert plain.call("ACL", "USERS") == [b"app", b"default", b"saver"]
     with Cluster(tmp_path / "new", **options) as new:
         where = at(new.primary().port)

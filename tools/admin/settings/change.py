@@ -47,7 +47,7 @@ class Changes:
     """A series of changes. Its connections stay logged in when a change replaces the password.
 
     With `saves`, a change that goes node by node is written to the nodes' files, where rewriting.py
-    allows it. `forces_rewrite` writes it everywhere.
+    allows it. It is None for a subcommand without --save. `forces_rewrite` writes the change everywhere.
     """
 
     def __init__(
@@ -56,11 +56,11 @@ class Changes:
         access: Access,
         report: Callable[[str], None],
         *,
-        saves: bool = False,
+        saves: bool | None = None,
         forces_rewrite: bool = False,
     ) -> None:
         self._entry, self._access, self._report = entry, access, report
-        self._saves, self._forces_rewrite = saves or forces_rewrite, forces_rewrite
+        self._saves, self._forces_rewrite = forces_rewrite or saves, forces_rewrite
         self._obstacles: dict[Client, str] = {}
         """Why each node's config file must not be rewritten, judged before this series has added users."""
         self._opened = ExitStack()
@@ -209,7 +209,8 @@ class Changes:
 
     def _save(self, clients: Sequence[Client], command: Sequence[str]) -> None:
         if not self._saves:
-            self._warn("A restart loses the change, unless you save it (--save)")
+            how = "add it to each node's config or ACL file" if self._saves is None else "save it (--save)"
+            self._warn(f"A restart loses the change, unless you {how}")
             return
         changes_users = command[0] == "ACL" or "requirepass" in map(canonical_name, command[2::2])
         for client in clients:
