@@ -142,13 +142,13 @@ class UsersWithJsonRules(MixedUnshardedCluster):
             path: path.read_text() for each in self.local.node_dirs for path in each.folder.glob("redis.conf")
         }
 
-    def restart_all(self, *, upgrade, has_dates=True):
+    def restart_all(self, *, upgrade, has_dates=True, line=""):
         """Also edits a directive, to know when the cluster has adopted the edits that it has found."""
         self._restarts += 1
         self.share(f"CONFIG SET acllog-max-len {self._restarts}")  # This makes the nodes read their files.
         self.kill(*self.ports)
         self.upgraded = {*self.ports} if upgrade else set()
-        edit_files(self, f"slowlog-max-len {self._restarts}")
+        edit_files(self, f"slowlog-max-len {self._restarts}\n{line}")
         for port in self.ports:
             if not has_dates:
                 (self.node_dir(port).folder / "nodes.conf.own").unlink()
@@ -191,3 +191,20 @@ def test_an_upgrade_loads_an_edit_that_1_2_has_seen(tmp_path, by_tls):
             path.write_text(text.replace("-@json", "-@json -keys"))
         cluster.restart_all(upgrade=True)
         assert not cluster.permits("app", "KEYS", "*")
+
+
+@pytest.mark.release
+def test_a_change_by_1_2_keeps_the_replaced_permissions(tmp_path, by_tls):
+    with UsersWithJsonRules(tmp_path / "cluster", tls=by_tls) as cluster:
+        old = "app on >x ~* +@all -@json", "writer on >x ~* +@all -json.del"
+        cluster.restart_all(upgrade=True)
+        for rules in (*old, "writer -keys", "app -flushall", *(f"app &{channel}" for channel in range(14))):
+            cluster.share(f"ACL SETUSER {rules}")
+        cluster.restart_all(upgrade=False)
+        for user in ("app", "writer"):
+            cluster.share(f"ACL SETUSER {user} >y")
+        cluster.restart_all(upgrade=True)
+        cluster.share("ACL SETUSER writer +@all -@json")  # To 1.2, this is the same as the old line.
+        cluster.restart_all(upgrade=True, has_dates=False, line="\n".join(f"user {each}" for each in old))
+        assert not cluster.permits("app", "FLUSHALL")
+        assert not cluster.permits("writer", "JSON.GET", "key")

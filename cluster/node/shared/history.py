@@ -2,8 +2,8 @@
 
 A running node cannot see the flags and variables of its next start, or the template from which a start script
 writes its files. A node with an empty disk has no dates at all. For these cases, the shared state keeps a
-*history* of each entry: the fingerprints of its last 256 replaced passwords and at least 16 other replaced
-values. That includes the values in the files of the change's *author*, the node that submitted it.
+*history* of each entry: the fingerprints of its last 256 replaced passwords and 16 other replaced values.
+That includes the values in the files of the change's *author*, the node that submitted it.
 
 A configured value that is in the history counts as outdated. The exception is a rollback: if the entry's
 latest change was this node's own edit, the node may go back to a replaced value.
@@ -31,8 +31,11 @@ _SET_PARTS: Final = "="
 """In a history, this prefix lists the parts that the last change has set, even if to their old values.
 Without any parts, it only shows that a history is being kept for the entry.
 """
-_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, Part.ENABLED: 2}
-"""The fingerprints that a history keeps of each part. Permissions that have an alias take two."""
+_EXACT: Final = f"{Part.PASSWORDS}x"
+"""Permissions that have an alias are listed by that, and by their exact fingerprint after this prefix.
+Release 1.2 counts such items as the oldest passwords, so they take none of its 16 places for permissions.
+"""
+_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, _EXACT: 16, Part.ENABLED: 2}
 
 
 def edits_key(node_id: str) -> Key:
@@ -78,6 +81,10 @@ def replaced_key(key: Key) -> Key:
 
 def former(content: Content, key: Key) -> list[str]:
     """Returns the fingerprints of an entry's replaced parts, newest first."""
+    return [each.removeprefix(_EXACT) for each in _stored(content, key)]
+
+
+def _stored(content: Content, key: Key) -> list[str]:
     return (content.get(*former_key(key)).value or b"").decode(errors="replace").split()
 
 
@@ -109,7 +116,7 @@ class Replacement(NamedTuple):
 def history_entry(content: Content, change: Replacement) -> dict[Key, bytes | None]:
     """Returns the entry that remembers what a change replaces, unless it stays as it is."""
     key, new, is_user = change.key, change.new, change.key[0] == Kind.USER
-    old, history, kept = shared_parts(content, key) or change.current, former(content, key), []
+    old, history, kept = shared_parts(content, key) or change.current, _stored(content, key), []
     same = {part for part in new if is_user and old.get(part) == new[part]}
     set_again, untouched = same & change.set_parts, same - change.set_parts
     if not _clears_history(change):
@@ -147,13 +154,14 @@ def _replaced(change: Replacement, old: Fingerprints, untouched: set[Part]) -> l
     replaced = [one for part, items in earlier if items != new.get(part) for one in items if one not in valid]
     if (Part.PASSWORDS, []) in earlier and new.get(Part.PASSWORDS):
         replaced.append(NO_PASSWORDS)
-    return replaced + [change.aliases[each] for each in replaced if each in change.aliases]
+    exact = [_EXACT + each for each in replaced if each in change.aliases]
+    return [change.aliases.get(each, each) for each in replaced] + exact
 
 
 def _newest(history: list[str]) -> list[str]:
-    unique, kept = dict.fromkeys(history), []
-    for part, count in _KEPT.items():
-        kept += [each for each in unique if each.startswith(part)][:count]
+    prefixes, kept = {each: _EXACT if each.startswith(_EXACT) else each[0] for each in history}, []
+    for prefix, count in _KEPT.items():
+        kept += [each for each in prefixes if prefixes[each] == prefix][:count]
     return kept
 
 
