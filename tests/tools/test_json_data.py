@@ -28,7 +28,8 @@ def fill(*nodes):
 
 
 def test_slot_moves_keep_a_large_document_that_is_being_changed(tmp_path, starling):
-    with Cluster(tmp_path, replicas=1, **OPTIONS) as cluster, cluster.client() as client:
+    # In pure Python, compressing the document takes seconds, and redis-py repeats a write that times out.
+    with Cluster(tmp_path, replicas=1, **OPTIONS) as cluster, cluster.client(socket_timeout=60) as client:
         primaries, counts = cluster.primaries(), []
         fill(*primaries)
         wanted, address = documents(*primaries), f"127.0.0.1:{primaries[0].port}"
