@@ -2,8 +2,8 @@
 
 A running node cannot see the flags and variables of its next start, or the template from which a start script
 writes its files. A node with an empty disk has no dates at all. For these cases, the shared state keeps a
-*history* of each entry: the fingerprints of its last 256 replaced passwords and 16 other replaced values.
-That includes the values in the files of the change's *author*, the node that submitted it.
+*history* of each entry: the fingerprints of its last 256 replaced passwords and at least 16 other replaced
+values. That includes the values in the files of the change's *author*, the node that submitted it.
 
 A configured value that is in the history counts as outdated. The exception is a rollback: if the entry's
 latest change was this node's own edit, the node may go back to a replaced value.
@@ -35,7 +35,8 @@ _EXACT: Final = f"{Part.PASSWORDS}x"
 """Permissions that have an alias are listed by that, and by their exact fingerprint after this prefix.
 Release 1.2 counts such items as the oldest passwords, so they take none of its 16 places for permissions.
 """
-_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, _EXACT: 16, Part.ENABLED: 2}
+_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, _EXACT: 16, Part.ENABLED: 2}
+"""A stored history may list its exact fingerprints without the prefix, so 16 values can take 32 places."""
 
 
 def edits_key(node_id: str) -> Key:

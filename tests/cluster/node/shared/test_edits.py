@@ -395,14 +395,14 @@ def test_an_old_template_rolls_back_only_what_an_edit_has_changed(configured):
     assert cluster.valid("app") == ["B"] * 3
 
 
-@pytest.mark.parametrize("rule", ["-keys", "-@json"])
-def test_an_old_template_restores_none_of_the_last_16_replaced_permissions(configured, rule):
+@pytest.mark.parametrize(("rule", "kept"), [("-keys", 32), ("-@json", 16)])
+def test_an_old_template_restores_none_of_the_last_replaced_permissions(configured, rule, kept):
     cluster = configured(acl=[f"user app on >A +@all {rule}"])
     cluster.do("ACL SETUSER app -flushall")
     for host in cluster.hosts:
         cluster.do("ACL SAVE", host)
     cluster.roll()
-    for channel in range(15):
+    for channel in range(kept - 1):
         cluster.do(f"ACL SETUSER app &{channel}")
     cluster.edit("user app ", f"on >A +@all {rule}", ACL)
     cluster.roll("blank")
