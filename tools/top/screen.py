@@ -118,7 +118,7 @@ class Top(App[None]):
         self._table.clear(columns=True)
         for column in self._columns:
             style = "bold underline" if column is self._sorted_by else "dim"
-            self._table.add_column(_cell(column, column.title, style), key=column.title)
+            self._table.add_column(_cell(column, column.title, style), width=0, key=column.title)
 
     def refresh_nodes(self) -> None:
         """Redraws the summary line, the node table and the events from the latest polled data."""
@@ -171,14 +171,15 @@ class Top(App[None]):
         """Updates the table, and keeps the same node selected even if its row has moved."""
         table = self._table
         if [row.id for row in rows] != [key.value for key in table.rows]:
-            self._show_columns()  # They would keep the widths of the old rows.
+            table.clear()
             for row in rows:
                 table.add_row(*(_cell_of(row, column) for column in self._columns), key=row.id)
             if selected in table.rows:
                 table.move_cursor(row=table.get_row_index(selected))
-            return
-        for row in rows:
-            for column in self._columns:
+        for column, drawn in zip(self._columns, table.ordered_columns, strict=True):
+            # Textual would measure the cells only when idle, and keep the lines that it has drawn until then.
+            drawn.width = _width(column, rows)
+            for row in rows:
                 cell = _cell_of(row, column)
                 if table.get_cell(row.id, column.title) != cell:
                     table.update_cell(row.id, column.title, cell, update_width=True)
@@ -241,14 +242,15 @@ class Top(App[None]):
 
 def _fitting_columns(rows: list[NodeRow], width: int) -> tuple[Column, ...]:
     """Returns the fullest layout that shows the lag. The zone, which follows it, can be scrolled to."""
-
-    @cache
-    def width_of(column: Column) -> int:
-        return max(map(len, [_cell(column, column.title), *(_cell_of(row, column) for row in rows)]))
-
+    width_of = cache(lambda column: _width(column, rows))
     choices = [*layouts(rows)]
     fitting = (each for each in choices if sum(width_of(one) for one in each if one is not ZONE) <= width)
     return next(fitting, choices[-1])
+
+
+def _width(column: Column, rows: list[NodeRow]) -> int:
+    cells = [_cell(column, column.title), *(_cell_of(row, column) for row in rows)]
+    return max(cell.cell_len for cell in cells)
 
 
 def _cell_of(row: NodeRow, column: Column) -> Text:

@@ -250,3 +250,27 @@ def test_nodes_have_their_announced_names_and_the_lag_fits_80_columns(pattern: s
         assert question(top) == f"Make {pattern.format(4)}:7000 the primary of its shard?"
 
     run(ManagedCluster().announce(pattern), use)
+
+
+@pytest.mark.slow
+def test_a_repaint_right_after_a_change_truncates_no_cell() -> None:
+    fake = ManagedCluster().announce("a{}")
+
+    async def use(top: Top, pilot: Pilot[None]) -> None:
+        table = top.query_one(DataTable)
+
+        def shows(name: str) -> bool:
+            top.refresh_nodes()
+            painted = [table.render_line(1 + row).text for row in range(table.row_count)]
+            for line, cells in zip(painted, lines(top), strict=True):
+                up_to_the_zone = cells.split()[:-1]
+                assert line.split()[: len(up_to_the_zone)] == up_to_the_zone
+            return name in ports(top)
+
+        for pattern in ("a{}", "abc{}", "x" * 15 + "{}"):
+            fake.announce(pattern)
+            await wait_for_screen(pilot, partial(shows, f"{pattern.format(4)}:7000"))
+        top.action_sort()
+        assert shows("x" * 15 + "4:7000")
+
+    run(fake, use)
