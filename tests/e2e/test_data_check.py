@@ -91,8 +91,7 @@ def test_differences_are_named_and_repaired_for_good(serve):
     primary.ok("SELECT", 9)
     primary.ok(*UNPROPAGATED, "SET", b'\xff\n"[b]', "v")
     replica.do("FUNCTION", "LOAD", LIBRARY)
-    replica.wait_for_bgsave()
-    replica.ok("SAVE")
+    replica.save()
     keys = [
         'db 0 "extra": only on the replica',
         'db 0 "hot": the value differs',

@@ -122,8 +122,8 @@ def test_an_old_replica_never_gets_an_index(launch):
     assert "Failed to apply" not in old.log
     old.reset()
     node.wait_for("replication", "connected_slaves", "0")
-    node.wait_for_bgsave()
-    node.run(*FILL, "SAVE")
+    node.run(*FILL)
+    node.save()
     old.load(node)
     assert old.run("DBSIZE") == b":2\r\n"
 

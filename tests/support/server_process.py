@@ -109,6 +109,11 @@ class ServerProcess:
         """Waits until SAVE is accepted. A primary may reap the child of a full sync after the link is up."""
         self.wait_for("persistence", "rdb_bgsave_in_progress", "0")
 
+    def save(self) -> None:
+        """Sends SAVE, even just after a full sync."""
+        self.wait_for_bgsave()
+        self.ok("SAVE")
+
     def run(self, *commands: str) -> bytes:
         """Sends commands whose arguments are separated by spaces, and returns the last reply."""
         replies = [self.do(*command.split()) for command in commands]

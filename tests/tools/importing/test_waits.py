@@ -140,7 +140,7 @@ def test_a_broken_link_to_a_whole_server_is_resumed(old, new, run, after_copy):
 
 
 def test_a_whole_server_may_restart(old, new, run, after_copy, on_messages):
-    after_copy(lambda: (old.run("INCR a", "SAVE"), old.kill()))
+    after_copy(lambda: (old.run("INCR a"), old.save(), old.kill()))
     on_messages(outages, old.start)
     run()
     assert new.run("INCR a") == 3
@@ -169,7 +169,7 @@ def test_a_server_that_was_replaced_is_not_switched(is_demoted, old, new, run, a
         if is_demoted:
             old.replicate(successor)
         else:
-            old.run("SAVE")
+            old.save()
             old.kill()
             old.start()
 
