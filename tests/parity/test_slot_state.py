@@ -69,7 +69,8 @@ def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, reques
     replicas = replica_of(cluster.port), replica_of(cluster.port + 1)
     source, _ = half_move(cluster)
     source.call("BGREWRITEAOF")
-    until("the rewrite", lambda: b"aof_rewrite_in_progress:0" in source.call("INFO"))
+    idle = {b"aof_rewrite_scheduled:0", b"aof_rewrite_in_progress:0"}
+    until("the rewrite", lambda: idle <= {*source.call("INFO").splitlines()})
     source.call("MIGRATE", HOST, cluster.port + 1, OTHER, 0, 5000)
     source.call_all([("SET", "b", "last"), ("SAVE",)])
     until("the stream", lambda: replicas[0].do("GET", "b") == b"$4\r\nlast\r\n")
