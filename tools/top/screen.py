@@ -177,10 +177,10 @@ class Top(App[None]):
             if selected in table.rows:
                 table.move_cursor(row=table.get_row_index(selected))
         for column, drawn in zip(self._columns, table.ordered_columns, strict=True):
+            cells = [_cell_of(row, column) for row in rows]
             # Textual would measure the cells only when idle, and keep the lines that it has drawn until then.
-            drawn.width = _width(column, rows)
-            for row in rows:
-                cell = _cell_of(row, column)
+            drawn.width = _width(column, cells)
+            for row, cell in zip(rows, cells, strict=True):
                 if table.get_cell(row.id, column.title) != cell:
                     table.update_cell(row.id, column.title, cell, update_width=True)
 
@@ -242,15 +242,18 @@ class Top(App[None]):
 
 def _fitting_columns(rows: list[NodeRow], width: int) -> tuple[Column, ...]:
     """Returns the fullest layout that shows the lag. The zone, which follows it, can be scrolled to."""
-    width_of = cache(lambda column: _width(column, rows))
+
+    @cache
+    def width_of(column: Column) -> int:
+        return _width(column, [_cell_of(row, column) for row in rows])
+
     choices = [*layouts(rows)]
     fitting = (each for each in choices if sum(width_of(one) for one in each if one is not ZONE) <= width)
     return next(fitting, choices[-1])
 
 
-def _width(column: Column, rows: list[NodeRow]) -> int:
-    cells = [_cell(column, column.title), *(_cell_of(row, column) for row in rows)]
-    return max(cell.cell_len for cell in cells)
+def _width(column: Column, cells: list[Text]) -> int:
+    return max(cell.cell_len for cell in (_cell(column, column.title), *cells))
 
 
 def _cell_of(row: NodeRow, column: Column) -> Text:
