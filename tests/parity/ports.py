@@ -73,7 +73,8 @@ class RealPort(ExitStack):
         self.other, self.admins = self.connect(), [self.connect(each) for each in primaries]
 
     def connect(self, port=0):
-        sock = self.enter_context(socket.create_connection((HOST, port or self._port), _TIMEOUT_S))
+        # Without a bind, a connection to another node can have the same address in CLIENT LIST.
+        sock = self.enter_context(socket.create_connection((HOST, port or self._port), _TIMEOUT_S, (HOST, 0)))
         return RealClient(sock, self._tls)
 
     def idle(self, duration_ms):
