@@ -14,6 +14,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
+from starling.protocol.gossip.identity import IdCheck, IdStatus
 from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import (
     add_member,
@@ -47,7 +48,10 @@ def test_a_non_member_changes_nothing_unless_it_sends_meet(message: bus.Message)
     core.receive(core.now_ms, NON_MEMBER, message)
     if not isinstance(message, bus.Meet):
         assert view() == before
-        assert not [effect for effect in core.take_effects() if isinstance(effect, Send)]
+        # A node that starts may ask whether its id is in use, from any address.
+        allowed = IdStatus if isinstance(message, IdCheck) else ()
+        sends = [effect for effect in core.take_effects() if isinstance(effect, Send)]
+        assert all(isinstance(each.message, allowed) for each in sends)
 
 
 @settings(max_examples=200, deadline=None)
