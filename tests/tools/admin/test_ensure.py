@@ -10,7 +10,7 @@ import pytest
 
 from starling.testing import Node
 from starling.tools.admin.client import NO_AUTH, AdminError, Client, show
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.admin.members import ensure
 from starling.tools.admin.members.form import view
 from starling.tools.cli import main
@@ -52,7 +52,7 @@ class Nodes:
 
     def roles(self):
         """Returns each node's number of slots, and the index of its primary."""
-        own = [view(client)[0] for client in self.clients]
+        own = when_loaded(lambda: [view(client)[0] for client in self.clients])  # A replica may be syncing.
         index = {member.id: number for number, member in enumerate(own)}
         return [(len(member.slots), index.get(member.primary_id)) for member in own]
 
@@ -124,7 +124,7 @@ def test_it_finishes_although_it_is_killed_after_every_change(started, monkeypat
 @pytest.mark.parametrize("how", ["del-node", "lost disk"])
 def test_a_node_that_left_the_cluster_is_reported_and_not_added(formed, starling, how):
     if how == "del-node":
-        removal = ["del-node", show(formed.clients[0].address), view(formed.clients[5])[0].id]
+        removal = ["del-node", show(formed.clients[0].address), formed.clients[5].text("CLUSTER", "MYID")]
         subprocess.run([*NODE_COMMAND[:-1], *removal], check=True)
     else:
         formed.stop(5)
