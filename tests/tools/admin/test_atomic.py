@@ -75,8 +75,12 @@ def test_a_failure_that_only_atomic_migration_has_falls_back(fake, error, ending
     assert (progress.keys, len(fake.keys(2))) == (15, 15)
 
 
-def test_a_failed_migration_is_repeated_and_counted_once(fake):
-    fake.script = ["the connection was lost"] * 2
+@pytest.mark.parametrize(
+    "error",
+    ["the connection was lost", "Error reply to AUTH from the source: -WRONGPASS invalid internal password"],
+)
+def test_a_failed_migration_is_repeated_and_counted_once(fake, error):
+    fake.script = [error] * 2
     progress, _ = run(fake)
     assert len(fake.started()) == 3
     assert (progress.keys, progress.size) == (15, 900)

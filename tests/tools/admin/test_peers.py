@@ -68,7 +68,8 @@ def test_ctrl_c_cancels_the_migration(cluster):
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     ) as tool:
         try:
-            until("the migration", lambda: running_migrations(source.admin))
+            until("the migration", lambda: running_migrations(source.admin) or tool.poll() is not None)
+            assert tool.poll() is None, tool.communicate()[0]
             assert main(["check", address(source)]) == 0
             tool.send_signal(signal.SIGINT)
             output, _ = tool.communicate(timeout=60)

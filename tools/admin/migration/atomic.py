@@ -45,6 +45,8 @@ _CANNOT_MIGRATE = {
 """Parts of the errors that no retry cures, but that key-by-key migration avoids, each with a hint for the
 user. For example, masterauth may be unset, whereas MIGRATE carries this process's credentials.
 """
+_SECRET_DIFFERS = "invalid internal password"
+"""Redis's nodes log in to each other with a secret, on which they agree by gossip soon after they meet."""
 
 
 class UnsupportedError(AdminError):
@@ -198,7 +200,7 @@ class AtomicTransfer:
 
 def _raise_if_unsupported(error: str) -> None:
     for text, hint in _CANNOT_MIGRATE.items():
-        if text in error:
+        if text in error and _SECRET_DIFFERS not in error:
             raise UnsupportedError(error.removesuffix(".") + hint)
 
 
