@@ -155,6 +155,7 @@ def all_databases(port):
         (releases.FIRST_UNSHARDED, "yes", "complete"),
         (releases.FIRST_SHARING, "no", "complete"),
         (releases.FIRST_CHECKSUMMED, "yes", "complete"),
+        (releases.LAST_WITHOUT_JSON, "yes", "complete"),
     ],
     ids=lambda value: value[:8],
 )
@@ -233,9 +234,7 @@ def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_fil
         assert client.call("ACL", "LIST") == users
 
 
-@pytest.mark.parametrize(
-    "release", [releases.LATEST, releases.FIRST_CHECKSUMMED], ids=lambda value: value[:8]
-)
+@pytest.mark.parametrize("release", releases.SHARING[:3], ids=lambda value: value[:8])
 @pytest.mark.parametrize(("acks", "fsync"), [("1", "always"), ("0", "everysec")])
 @pytest.mark.ci_cases(1)
 def test_a_downgrade_after_a_crash_prefers_no_older_replica(tmp_path, release, acks, fsync):
@@ -275,7 +274,7 @@ def test_a_downgrade_after_a_crash_elects_no_damaged_copy(tmp_path):
         files = cluster.node_dir(primary).folder.glob("appendonlydir/*.incr.aof")
         (file,) = (each for each in files if b"intact" in each.read_bytes())
         file.write_bytes(file.read_bytes().replace(b"intact", b"broken"))
-        cluster.local._command = releases.node_command(releases.LATEST)
+        cluster.local._command = releases.node_command(releases.LAST_WITHOUT_JSON)
         cluster.restart(primary, *replicas)
         owner, _ = cluster.wait_for_roles()
         wait_for_reads(cluster, owner)

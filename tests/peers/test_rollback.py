@@ -7,7 +7,7 @@ import pytest
 
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support.peers import peer_program
-from tests.support.releases import FIRST_CHECKSUMMED, LATEST, node_command
+from tests.support.releases import FIRST_CHECKSUMMED, LAST_WITHOUT_JSON, LATEST, node_command
 from tests.support.server_process import STARLING
 from tests.support.waiting import until
 
@@ -22,7 +22,7 @@ def roll_back(tool, server, unix_s):
     return not subprocess.run([*tool, "--truncate-to-timestamp", str(unix_s), manifest]).returncode
 
 
-@pytest.mark.parametrize("release", [None, LATEST, FIRST_CHECKSUMMED])
+@pytest.mark.parametrize("release", [None, LATEST, LAST_WITHOUT_JSON, FIRST_CHECKSUMMED])
 @pytest.mark.ci_cases(1)
 def test_only_a_time_since_the_last_rewrite_is_accepted(launch, oracle, release):
     tools = [(*NODE_COMMAND[:-1], "check-aof")]

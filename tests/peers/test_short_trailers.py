@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.peers import PEERS, peer_program
 from tests.support.process import output_of
-from tests.support.releases import FIRST_CHECKSUMMED, LATEST, node_command
+from tests.support.releases import FIRST_CHECKSUMMED, LAST_WITHOUT_JSON, node_command
 from tests.support.server_process import REDIS_7_0, STARLING, command_of
 
 pytestmark = pytest.mark.parity
@@ -44,7 +44,7 @@ def stop(server, how):
 
 
 @pytest.mark.parametrize("how", ["tear", "kill", "stop"])
-@pytest.mark.parametrize("release", [LATEST, FIRST_CHECKSUMMED], ids=lambda value: value[:8])
+@pytest.mark.parametrize("release", [LAST_WITHOUT_JSON, FIRST_CHECKSUMMED], ids=lambda value: value[:8])
 @pytest.mark.ci_cases(3)
 def test_a_downgrade_and_an_upgrade_keep_all_writes(launch, release, how):
     primary, replica = pair(launch)
@@ -62,25 +62,25 @@ def test_a_downgrade_and_an_upgrade_keep_all_writes(launch, release, how):
         assert count == 20 or primary.info("stats", "sync_full") == "0"
 
 
-def test_the_last_release_continues_from_a_clean_stop(launch):
+def test_release_1_2_continues_from_a_clean_stop(launch):
     primary, replica = pair(launch)
     write(primary, replica)
     stop(replica, "stop")
     primary.run("DEBUG PAUSE-CRON 0", "INCR n")
-    replica.command = node_command(LATEST)
+    replica.command = node_command(LAST_WITHOUT_JSON)
     assert "wrong checksum" not in output_of(*replica.command[:-1], "check-aof", replica.folder / MANIFEST)
     replica.start()
     replica.catch_up(primary)
     assert (primary.info("stats", "sync_full"), replica.do("GET", "n")) == ("1", b"$2\r\n21\r\n")
 
 
-def test_the_last_release_serves_no_stream_without_the_run(launch):
+def test_release_1_2_serves_no_stream_without_the_run(launch):
     primary, replica = pair(launch)
     write(primary, replica)
     stop(replica, "stop")
     primary.run(*["INCR n"] * 20, "SET large " + "x" * 100_000)
     stop(primary, "stop")
-    primary.command = node_command(LATEST)
+    primary.command = node_command(LAST_WITHOUT_JSON)
     primary.start()
     replica.start()
     primary.wait_for_log("can't serve it from the AOF")

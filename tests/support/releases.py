@@ -27,14 +27,14 @@ FIRST_SHARING = "d83a5a9774978c04419cebf05528d9f9ca9c43ba"
 """The commit of release 1.0, the first with shared users, settings and functions."""
 FIRST_CHECKSUMMED = "6220733e6dfbce929441fb589fc9a4ebc992c4d6"
 """The commit of release 1.1, the first with AOF checksums, nodes.conf.recent and the history of edits."""
-LATEST = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
-"""The commit of release 1.2, the first with `status --can-stop` and the production config files."""
 LAST_WITHOUT_JSON = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
-"""Release 1.2 again, for the tests that need it even when it is no longer the latest."""
+"""The commit of release 1.2, the first with `status --can-stop` and the production config files."""
+LATEST = "d3ae05f2f036ae416f5897f79f49ff432d543cc8"
+"""The commit of release 1.3, the first with JSON, Search and short AOF trailers."""
 CLUSTER_RUNS = "0315e3fb3533c9209b5f01c619f909b3c9b14d94"
 """A commit between releases 1.2 and 1.3, whose cluster nodes wrote runs of short AOF trailers."""
 # The latest release comes first, because CI runs the first case of a costly test.
-SHARING = (LATEST, FIRST_CHECKSUMMED, FIRST_SHARING)
+SHARING = (LATEST, LAST_WITHOUT_JSON, FIRST_CHECKSUMMED, FIRST_SHARING)
 UNSHARDED = (*SHARING, FIRST_UNSHARDED)
 SELF_MANAGING = (*UNSHARDED, FIRST_SELF_MANAGING)
 
