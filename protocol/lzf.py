@@ -11,12 +11,20 @@ Source: http://oldhome.schmorp.de/marc/liblzf.html
 from __future__ import annotations
 
 import zlib
+from array import array
 from typing import Final
 
 _LITERALS_MAX: Final = 32
 _DISTANCE_MAX: Final = 8192
 _MATCH_MAX: Final = 264
-_HASH_MASK: Final = 0xFFFF
+_HASH_COUNT: Final = 1 << 16
+# liblzf hashes three bytes, read as a big-endian number n, to (n >> 8) - 5 * n. These are the bytes' factors.
+_FIRST_FACTOR: Final = 256
+_SECOND_FACTOR: Final = (1 - 5 * 256) % _HASH_COUNT
+_THIRD_FACTOR: Final = -5 % _HASH_COUNT
+_HASH_STEP_BYTES: Final = 1 << 14
+_LIST_BYTES_MIN: Final = 3000
+"""From this input size, a list with an entry for every hash is a faster table than a dict."""
 _EXPANSION_MAX: Final = _MATCH_MAX
 """An upper bound on the output bytes per input byte, used to reject impossible sizes early."""
 _FEW_BYTES: Final = 2048
@@ -33,7 +41,7 @@ def compress(data: bytes, size_max: int) -> bytes | None:
     """Returns the compressed data, or None if it would be larger than `size_max` bytes."""
     if size_max <= 0 or _has_no_repeats(data) or (size_max < len(data) and _is_incompressible(data)):
         return None
-    return _Compressor(data, size_max).run()
+    return _pack(data, size_max)
 
 
 def _has_no_repeats(data: bytes) -> bool:
@@ -46,7 +54,7 @@ def _has_no_repeats(data: bytes) -> bool:
 def _is_incompressible(data: bytes) -> bool:
     """Returns whether deflate fails to shrink a large value, such as an image.
 
-    LZF is weaker and would fail too, but in Python it takes 30 times as long to find out.
+    LZF is weaker and would fail too, but in Python it takes several times as long to find out.
     """
     if len(data) < _PRECHECK_BYTES_MIN:
         return False
@@ -54,83 +62,69 @@ def _is_incompressible(data: bytes) -> bool:
     return all(len(zlib.compress(chunk, 1)) >= len(chunk) for chunk in chunks)
 
 
-class _Compressor:
-    """The state of one LZF compression. Input before offset `flushed` has been encoded into `out`."""
+def _hashes(data: bytes) -> array[int]:
+    """Returns liblzf's 16-bit hash of the three bytes at each position.
 
-    __slots__ = ("data", "flushed", "out", "size_max")
+    Each input byte becomes a 32-bit field of one large integer, so that a few operations hash a whole block.
+    On a big-endian CPU the bytes of each hash are swapped, which does not change which hashes are equal.
+    """
+    hashes = array("H")
+    for start in range(0, len(data), _HASH_STEP_BYTES):
+        block = data[start : start + _HASH_STEP_BYTES + 2]
+        fields = int.from_bytes(block.decode("latin-1").encode("utf-32-le"), "little")
+        sums = fields * _FIRST_FACTOR + (fields >> 32) * _SECOND_FACTOR + (fields >> 64) * _THIRD_FACTOR
+        hashes += array("H", sums.to_bytes(4 * len(block), "little"))[: 2 * _HASH_STEP_BYTES : 2]
+    return hashes
 
-    def __init__(self, data: bytes, size_max: int) -> None:
-        self.data = data
-        self.size_max = size_max
-        self.out = bytearray()
-        self.flushed = 0
 
-    def run(self) -> bytes | None:
-        data = self.data
-        seen: dict[int, int] = {}
-        before = seen.get
-        position, last = 0, len(data) - 2
-        value = data[0] << 8 | data[1]
-        while position < last:
-            value = (value << 8 | data[position + 2]) & 0xFFFFFF
-            slot = (value >> 8) - value * 5 & _HASH_MASK
-            earlier = before(slot, 0)
-            seen[slot] = position
-            if (
-                earlier
-                and position - earlier <= _DISTANCE_MAX
-                and data[earlier : earlier + 3] == data[position : position + 3]
-            ):
-                length = _match_length(data, earlier, position)
-                if not self._add_match(position, position - earlier - 1, length):
-                    return None
-                position += length
-                for passed in (position - 2, position - 1) if position < last else ():
-                    value = data[passed] << 16 | data[passed + 1] << 8 | data[passed + 2]
-                    seen[(value >> 8) - value * 5 & _HASH_MASK] = passed
-            else:
-                position += 1
-        return self._finish(position)
-
-    def _size(self, literals: int) -> int:
-        """Returns the output size after `literals` more literal bytes, with one control byte per 32."""
-        return len(self.out) + literals + literals // _LITERALS_MAX + 1
-
-    def _add_match(self, position: int, distance: int, length: int) -> bool:
-        """Writes the unmatched input before `position`, and then a back reference to an earlier match.
-
-        Returns False, writing nothing, if the output would exceed `size_max`.
-        """
-        literals = position - self.flushed
-        is_run_empty = literals % _LITERALS_MAX == 0
-        if not self._fits(literals) or self._size(literals) - is_run_empty + 4 >= self.size_max:
-            return False
-        self._flush(position)
-        coded = length - 2
-        if coded < 7:
-            self.out.append(distance >> 8 | coded << 5)
-        else:
-            self.out += bytes((distance >> 8 | 7 << 5, coded - 7))
-        self.out.append(distance & 0xFF)
-        self.flushed = position + length
-        return True
-
-    def _fits(self, literals: int) -> bool:
-        return literals == 0 or self._size(literals - 1) < self.size_max
-
-    def _flush(self, end: int) -> None:
-        data, out = self.data, self.out
-        for start in range(self.flushed, end, _LITERALS_MAX):
-            run = data[start : min(start + _LITERALS_MAX, end)]
-            out.append(len(run) - 1)
-            out += run
-
-    def _finish(self, position: int) -> bytes | None:
-        literals = max(position - self.flushed, 0)
-        if not self._fits(literals) or self._size(literals) + 3 > self.size_max:
+def _pack(data: bytes, size_max: int) -> bytes | None:
+    """Does the work of compress(). Text has a match every few bytes, so short ones need no function call."""
+    hashes = _hashes(data)
+    seen = dict.fromkeys(hashes, 0) if len(data) < _LIST_BYTES_MIN else [0] * _HASH_COUNT
+    out = bytearray()
+    position, flushed, last = 1, 0, len(data) - 2  # as in Redis, position 0 is never part of a match
+    while position < last:
+        slot = hashes[position]
+        earlier = seen[slot]
+        seen[slot] = position
+        # If two sequences have the same hash and the same middle byte, their other bytes are equal too.
+        if position - earlier > _DISTANCE_MAX or not earlier or data[earlier + 1] != data[position + 1]:
+            position += 1
+            continue
+        if position - flushed > _LITERALS_MAX:
+            out += _literal_runs(data[flushed:position])
+        elif position > flushed:
+            out.append(position - flushed - 1)
+            out += data[flushed:position]
+        if len(out) + 4 >= size_max:
             return None
-        self._flush(len(self.data))
-        return bytes(self.out)
+        length, limit = 3, last - position
+        while length < 9 and length < limit and data[earlier + length] == data[position + length]:
+            length += 1
+        distance = position - earlier - 1
+        if length < 9:
+            out.append(distance >> 8 | length - 2 << 5)
+        else:
+            length = _match_length(data, earlier, position)
+            out.append(distance >> 8 | 7 << 5)
+            out.append(length - 9)
+        out.append(distance & 0xFF)
+        flushed = position = position + length
+        seen[hashes[position - 2]] = position - 2
+        seen[hashes[position - 1]] = position - 1
+    literals = max(last - flushed, 0)
+    if len(out) + literals + literals // _LITERALS_MAX + 4 > size_max:
+        return None
+    return bytes(out + _literal_runs(data[flushed:]))
+
+
+def _literal_runs(literals: bytes) -> bytearray:
+    out = bytearray()
+    for start in range(0, len(literals), _LITERALS_MAX):
+        run = literals[start : start + _LITERALS_MAX]
+        out.append(len(run) - 1)
+        out += run
+    return out
 
 
 def _match_length(data: bytes, earlier: int, position: int) -> int:
@@ -141,17 +135,11 @@ def _match_length(data: bytes, earlier: int, position: int) -> int:
     """
     limit = min(len(data) - position - 2, _MATCH_MAX)
     end = max(limit, 19) if limit > 16 else limit
-    length = 3
-    step = end - length
-    # Compare in halving steps, so that a long match is confirmed with few comparisons.
-    while step > 0 and length < end:
-        here, there = earlier + length, position + length
-        if data[here : here + step] == data[there : there + step]:
-            length += step
-            step = min(step, end - length)
-        else:
-            step >>= 1
-    return length
+    for size in (min(end, 32), end):  # most matches are short, and the conversions take time for each byte
+        here, there = data[earlier : earlier + size], data[position : position + size]
+        if here != there:
+            return size - ((int.from_bytes(here) ^ int.from_bytes(there)).bit_length() + 7) // 8
+    return end
 
 
 def decompress(data: bytes, size: int) -> bytes:

@@ -60,6 +60,16 @@ def test_the_same_bytes_as_liblzf_in_redis(oracle: Oracle) -> None:
             assert len(payload) < len(packed) + 1 + 1 + 5 + 5 + 10 + 1
 
 
+@pytest.mark.parity
+@pytest.mark.parametrize("letters", [2, 16, 24])
+def test_the_same_bytes_as_redis_with_many_matches_and_hash_collisions(oracle: Oracle, letters: int) -> None:
+    source = random.Random(letters)
+    text = bytes(source.choices(source.sample(range(256), letters), k=70_000))
+    oracle.call("SET", "lzf", text)
+    payload = oracle.call("DUMP", "lzf").text
+    assert payload[:-10].endswith(len(text).to_bytes(4) + compress(text, len(text) - 4))
+
+
 @given(st.binary(max_size=200), st.integers(0, 1000))
 def test_garbage_is_rejected_or_decompresses_to_the_declared_size(data: bytes, size: int) -> None:
     with suppress(CorruptLzf):

@@ -6,6 +6,7 @@ made in C. The median request is used, because an occasional table resize is amo
 
 from __future__ import annotations
 
+import random
 import statistics
 import sys
 import tracemalloc
@@ -134,3 +135,13 @@ def test_a_difference_with_many_small_collections_is_not_quadratic(add: str, dif
         return ran.count
 
     assert counted(1200) < 6 * counted(300)
+
+
+def test_dump_compresses_with_few_instructions_per_byte() -> None:
+    node = Local()
+    text = bytes(random.Random(1).choices(b"0123456789abcdef", k=10_000))
+    node.call("SET", "text", text)
+    with Instructions() as ran:
+        payload = node.call("DUMP", "text")
+    assert len(payload) < 0.9 * len(text)
+    assert ran.count < 70 * len(text)
