@@ -103,6 +103,8 @@ def _add_values(found: list[Node], text: bytes, start: int, wanted: int) -> None
         end = item_end(text, at)
         found.append(sliced(text, at, end))
         at = end + 1
+        if len(found) & 0xFFFF == 0:
+            handle_signals()
 
 
 def _value_start(text: bytes, at: int) -> int:

@@ -5,6 +5,7 @@ from starling.protocol.doubles cimport parse_decimal
 
 cpdef bytes quoted(bytes string)
 cpdef bytes unquoted(bytes text)
+cdef bytes _unescaped(bytes text)
 cpdef bint is_integer(bytes text) except -1
 cpdef object number_of(bytes text)
 cpdef bint fits_int64(object number) except -1

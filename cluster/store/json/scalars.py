@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from json import JSONDecoder
 from json.encoder import encode_basestring
 
@@ -13,9 +14,14 @@ from starling.cluster.store.json.scanning import (
     sliced,
 )
 from starling.cluster.store.values.integers import integer_text, parse_integer
+from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.doubles import parse_decimal
 
 _decode = JSONDecoder().raw_decode
+_PIECE_BYTES = 1 << 20
+"""A longer string is decoded in pieces, between which the node answers pings."""
+_CUT = re.compile(rb"(?<!\\)\\(?!u[dD][c-fC-F])|(?<=[^\\]{5})[^\\\x80-\xbf]")
+"""The start of an escape other than a low surrogate, or of a character that is in no escape."""
 
 
 def quoted(string: bytes) -> bytes:
@@ -29,6 +35,17 @@ def unquoted(text: bytes) -> bytes:
     """Returns the UTF-8 string that a valid text stands for."""
     if plain_end(text, 1) == len(text) - 1:
         return sliced(text, 1, len(text) - 1)
+    pieces, start = [], 1
+    while len(text) - start > _PIECE_BYTES and (
+        cut := _CUT.search(text, start + _PIECE_BYTES, len(text) - 1)
+    ):
+        pieces.append(_unescaped(b'"%b"' % text[start : cut.start()]))
+        start = cut.start()
+        handle_signals()
+    return b"".join([*pieces, _unescaped(b'"' + text[start:])]) if pieces else _unescaped(text)
+
+
+def _unescaped(text: bytes) -> bytes:
     string: str = _decode(text.decode())[0]
     return string.encode()
 
