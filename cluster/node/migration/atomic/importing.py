@@ -32,6 +32,10 @@ from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
 
 SLICE_NS = 2_000_000
 """How long frames are applied before clients are served again."""
+UNREPLICATED_NS_MAX = 500_000_000
+"""The import pauses while the replicas lag by this much of its work. A limit in bytes is not enough, because
+indexed documents can take seconds per megabyte, and clients' writes wait behind them for their acks.
+"""
 CGROUP_CHECK_BYTES = 256 << 10
 """The cgroup's memory is read again after this much data. Small keys need ten times their size in memory."""
 
@@ -40,6 +44,7 @@ class Checkpoint(NamedTuple):
     """A point in the import that the replicas and the disk have been asked to reach."""
 
     applied_bytes: int
+    applied_ns: int
     offset: int
     aof_bytes: int
 
@@ -73,6 +78,8 @@ class ImportJob(Job):
         self._frames: deque[Frame] = deque()
         self._early_writes: list[Frame] = []
         self._replicated_bytes = self._checked_bytes = 0
+        self._applied_ns = self._replicated_ns = 0
+        """The time spent on all frames so far, and on those that the replicas have too."""
         self._checkpoint: Checkpoint | None = None
         self._acked = (-1, -1, 0)
         self._acked_ms = 0
@@ -175,8 +182,10 @@ class ImportJob(Job):
             self._start()
         end_ns = self._world.stopwatch_ns() + SLICE_NS
         while self._frames and task.state in (TaskState.SNAPSHOT, TaskState.STREAMING):
-            if self._world.stopwatch_ns() > end_ns:
+            if (began_ns := self._world.stopwatch_ns()) > end_ns:
                 self.wake()
+                return
+            if self._applied_ns - self._replicated_ns > UNREPLICATED_NS_MAX:
                 return
             if (
                 task.state is TaskState.STREAMING
@@ -189,6 +198,7 @@ class ImportJob(Job):
             task.queued_bytes -= frame.size_bytes
             task.sent_bytes += frame.size_bytes
             self._apply(frame)
+            self._applied_ns += self._world.stopwatch_ns() - began_ns
 
     def _apply(self, frame: Frame) -> None:
         task = self.task
@@ -243,7 +253,7 @@ class ImportJob(Job):
             and not server.paused(writes=True)
         ):
             self._checkpoint = Checkpoint(
-                applied_bytes, server.replication.offset, server.aof_buffer.fed_bytes
+                applied_bytes, self._applied_ns, server.replication.offset, server.aof_buffer.fed_bytes
             )
             self._records.sync()
             self._pass_checkpoint()
@@ -266,7 +276,8 @@ class ImportJob(Job):
         if aof.is_open and aof.synced_bytes < checkpoint.aof_bytes:
             self._aof.sync_soon()
         elif self._records.replicas.have_imported_keys(checkpoint.offset):
-            self._replicated_bytes, self._checkpoint = checkpoint.applied_bytes, None
+            self._replicated_bytes, self._replicated_ns = checkpoint.applied_bytes, checkpoint.applied_ns
+            self._checkpoint = None
             if self._frames:
                 self.wake()
 

@@ -2,6 +2,7 @@
 
 from starling.cluster.engine import lost_slots
 from starling.cluster.node.migration.atomic import visibility
+from starling.cluster.node.migration.atomic.writer import ImportWriter
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migration.moving import OTHER_SLOT, TAG, Moving
 
@@ -111,3 +112,25 @@ def test_the_hand_over_holds_a_subscribed_clients_flush_too(moving):
     moving.target.world.resume()
     moving.complete()
     assert moving.target.call("DBSIZE") == 3
+
+
+def test_keys_that_are_slow_to_apply_do_not_pile_up_before_the_replicas(monkeypatch):
+    """Clients' writes would wait behind them for their acks."""
+    moving, applied, apply = Moving(replicas=1), [], ImportWriter.apply
+    world, replica = moving.target.world, moving.target_replica
+    stopwatch_ns = world.stopwatch_ns
+    monkeypatch.setattr(world, "stopwatch_ns", lambda: stopwatch_ns() + len(applied) * 200_000_000)
+
+    def apply_slowly(writer, payload):
+        replica.world.pause()
+        applied.append(apply(writer, payload))
+
+    moving.fill(20, 70_000)
+    with monkeypatch.context() as patch:
+        patch.setattr(ImportWriter, "apply", apply_slowly)
+        moving.start()
+        moving.until(lambda: moving.target.node.cluster.migrations.tasks()[0].queued_bytes > 1_000_000)
+        moving.run(300)
+        assert moving.stored(moving.target) == 3
+    replica.world.resume()
+    moving.complete()
