@@ -9,7 +9,7 @@ With cluster-write-acks, the primary has saved a list of in-sync replicas, which
 write. A report from one of them is decisive if it has not restarted, or has proven its files complete
 (data/saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of
 them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for
-one node timeout.
+one node timeout, and so does a primary that has handed over all its slots.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -21,6 +21,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.data.migration_records import HANDED_OVER, Phase, slots_of
 from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
@@ -120,6 +121,22 @@ class Restart:
     def _has_slots(self) -> bool:
         me = self._me
         return bool(me.claims) or self._slot_map.can_be_failed_over()
+
+    def _is_drained(self) -> bool:
+        """Returns whether this primary has only keys that atomic migrations have left behind.
+
+        Other shards own their slots and have every acknowledged write, so no replica is worth an unlimited
+        wait. It would never end if the replica was removed from the cluster while we were down.
+        """
+        slot_map = self._slot_map
+        records = slot_map.own_migrations.values()
+        return not (
+            self._me.claims
+            or self._me.owned
+            or slot_map.importing
+            or any(record.phase is Phase.READY for record in records)
+            or slots_of(records, HANDED_OVER) & slot_map.uncovered
+        )
 
     def _replica_ids(self) -> set[str]:
         return {*self._members.replica_index.of(self._me.node_id), *self._in_sync_ids()}
@@ -393,7 +410,8 @@ class Restart:
         # list of voters, a re-election settles that, so we need not wait.
         may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
         is_settled = (bool(up_to_date) or self._local_copy.data.state.is_complete) and not may_be_replaced
-        if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
+        needed = missing & self._in_sync_ids()
+        if needed and self._is_strict() and not (is_settled or self._is_drained()):
             if waited_ms > self._timeout_ms():
                 self.needs_operator = any(self._members.peers[each].failing for each in needed)
                 self._log(

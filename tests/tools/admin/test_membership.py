@@ -116,6 +116,16 @@ def test_a_refused_del_node_leaves_the_member_known_to_all() -> None:
     assert fake.sent("CLUSTER MEET") == fake.sent("CLUSTER FORGET")[:-1] == [1, 2]
 
 
+def test_del_node_is_undone_if_a_member_goes_down_meanwhile() -> None:
+    fake = with_replicas()
+    cluster = fake.cluster(1)
+    fake.nodes[3].is_down = True
+    with pytest.raises(AdminError):
+        membership.del_node(cluster, cluster.find("127.0.0.1:4"), lambda line: None)
+    assert fake.sent("CLUSTER MEET") == [1, 2]
+    assert fake.sent("CLUSTER RESET") == []
+
+
 def test_a_failover_waits_for_the_new_role() -> None:
     fake = with_replicas()
     membership.failover(fake.client((HOST, 4)), "TAKEOVER")

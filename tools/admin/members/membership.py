@@ -16,7 +16,7 @@ from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.admin.members.form import bus_port_of, require_empty, resolve, view, wait_until_met
 from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.admin.members.saving import save_views
-from starling.tools.admin.migration.migrations import cluster_migrations
+from starling.tools.admin.migration.migrations import running_migrations
 from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.topology import Cluster, Member, known_ids
 
@@ -164,7 +164,7 @@ def primary_with_fewest_replicas(cluster: Cluster, *, with_empty: bool = True) -
 
 
 def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) -> None:
-    """Removes `member` from the cluster. Raises AdminError if it owns slots, is importing slots or has keys.
+    """Removes `member` from the cluster. Raises AdminError if require_removable() does, or if a step fails.
 
     1. Its replicas are moved to other primaries, because a replica cannot forget its own primary.
     2. All other nodes are sent CLUSTER FORGET.
@@ -182,8 +182,18 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         replica.primary_id = primary.id
     _forget_everywhere(cluster, member, others, report)
     save_views(map(cluster.client, others))
+    for missed in cluster.absent.values():
+        if missed.id != member.id and all(missed.address) and "handshake" not in missed.flags:
+            report(
+                f"[WARNING] {missed.title} does not answer, and still lists the node. If it comes back, run "
+                f"`starling del-node {show(missed.address)} {member.id}`"
+            )
     if member.id in cluster.absent:  # Another node may be using its address by now.
         report(f"{member.title} could not be reset; delete its nodes.conf to reuse it as a new node")
+        return
+    its_members = known_ids(cluster.views.get(member.id, [])) - {member.id}
+    if its_members and its_members.isdisjoint(each.id for each in (*others, *cluster.absent.values())):
+        report(f"{member.title} has joined another cluster, and was not reset")
         return
     try:
         when_loaded(partial(cluster.client(member).call, "CLUSTER", "RESET", "SOFT"), report)
@@ -199,7 +209,7 @@ def _forget_everywhere(
         forget = partial(_forget, cluster.client(other), member.id)
         try:
             wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
-        except ServerError:
+        except AdminError:
             # The member may be about to get slots. Nodes that ignore it for a minute would be down meanwhile.
             for each in others[:index] if member.id not in cluster.absent else ():
                 with suppress(AdminError):
@@ -209,9 +219,9 @@ def _forget_everywhere(
 
 
 def require_removable(cluster: Cluster, member: Member) -> None:
-    """Raises AdminError if the node owns slots, is importing slots or has keys."""
-    if member.is_primary and any(each.target_id == member.id for each in cluster_migrations(cluster)):
-        raise AdminError(f"slots are migrating to {member.title}; wait for that to end, or cancel it")
+    """Raises AdminError if the node owns slots, takes part in a migration, or has keys that are needed."""
+    if member.is_primary:
+        _require_no_migration(cluster, member)
     if member.slots and member.id in cluster.absent:
         raise AdminError(
             f"{member.title} does not answer and owns {len(member.slots)} slots: restart it, or reassign "
@@ -222,6 +232,30 @@ def require_removable(cluster: Cluster, member: Member) -> None:
             f"{member.title} owns {len(member.slots)} slots; move them away first (starling reshard)"
         )
     _require_no_keys(cluster, member)
+    primary = cluster.absent.get(member.primary_id or "")
+    if primary is not None and primary.slots and cluster.replicas_of(primary) == [member]:
+        raise AdminError(
+            f"{member.title} has the last running copy of its shard, because {primary.title} does not "
+            f"answer. `starling check {show(cluster.entry)}` shows the remedies"
+        )
+
+
+def _require_no_migration(cluster: Cluster, member: Member) -> None:
+    """Asks each primary, because after a failover the two sides of a migration name different nodes."""
+    for primary in cluster.primaries:
+        migrations = []
+        with suppress(AdminError):
+            migrations = running_migrations(cluster.client(primary))
+        for each in migrations:
+            if each.target_id == member.id:
+                remedy = "wait for that to end, or cancel it"
+                if member.id in cluster.absent:
+                    command = f"starling fix {show(cluster.entry)} --with-unreachable-primaries"
+                    remedy = f"if its whole shard is lost, run `{command}`"
+                raise AdminError(f"slots are migrating to {member.title}; {remedy}")
+            # The target refuses to forget a source that answers. Once it has finished, the source may go.
+            if each.source_id == member.id != primary.id and member.id not in cluster.absent:
+                raise AdminError(f"slots are migrating from {member.title}; wait for that to end")
 
 
 def _require_no_keys(cluster: Cluster, member: Member) -> None:

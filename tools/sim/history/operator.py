@@ -171,8 +171,7 @@ class Operator:
         state = self._state
         host = self._host_of(member)
         me = host.core.me
-        may_have_slots = me.owned or host.core.local_copy.is_comparing_data
-        if may_have_slots or (me.is_replica and not is_replaceable(state, host)):
+        if me.owned or (me.is_replica and not is_replaceable(state, host)):
             raise AdminError(f"{host.host} is needed")
         # A node that del-node refuses to remove stays a member.
         membership.require_removable(cluster, member)

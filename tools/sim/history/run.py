@@ -149,10 +149,6 @@ class _RunByHand(Run[RunState, Outcome]):
         may_repair = self._admin.is_idle and not (state.victims or state.is_protected)
         if may_repair and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():
-                knows_absent = len(host.core.peers) > len(state.members())
-                if knows_absent and host.core.local_copy.is_comparing_data and not self._serves(host):
-                    self._admin.spawn("forget", self._admin.operator.forget_absent)
-                    break
                 if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
                     self._admin.spawn("add-replica", partial(self._add_replica, host.node_id))
                     break

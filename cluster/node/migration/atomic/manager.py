@@ -12,7 +12,7 @@ from functools import partial
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
-from starling.cluster.core.data.migration_records import Phase
+from starling.cluster.core.data.migration_records import UNDECIDED, Phase
 from starling.cluster.core.peers import Peer
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -132,11 +132,24 @@ class Migrations:
         return job is not None and job.abort(CANCELED)
 
     def tasks(self) -> list[MigrationTask]:
-        return list(reversed(self._tasks.values()))
+        return list(reversed((self._tasks | self._inherited_tasks()).values()))
+
+    def _inherited_tasks(self) -> dict[str, MigrationTask]:
+        """Describes the hand-overs that this primary continues after a restart or failover. They have no job,
+        and a tool that missed them could remove a node or assign a slot that they still need.
+        """
+        tasks = {}
+        for key, record in self._core.slot_map.own_migrations.items():
+            if record.phase in UNDECIDED and key not in self._jobs:
+                task = self._new_task(key, record.slots, record.peer_id, is_export=record.is_export)
+                task.state = TaskState.COMMITTED if record.is_export else TaskState.HANDOFF
+                task.created_ms = -1
+                tasks[key] = task
+        return tasks
 
     @property
     def is_migrating(self) -> bool:
-        """Whether one of tasks() is running."""
+        """Whether a migration that began in this process is running."""
         return bool(self._jobs) and any(job.is_verified for job in self._jobs.values())
 
     def imports_since(self, since_ms: int) -> Iterator[MigrationTask]:
@@ -411,6 +424,7 @@ class Migrations:
                 queued_bytes[job.task.is_export] += job.task.queued_bytes
                 sent_bytes[job.task.is_export] += job.task.sent_bytes
         if section == "cluster":
+            tasks += len(self._inherited_tasks())
             return {"cluster_slot_migration_active_tasks": tasks, **self._trimmer.info_fields()}
         if section == "persistence":
             return {"slot_migration_fork_in_progress": int(is_forked)}
