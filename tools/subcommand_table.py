@@ -67,3 +67,8 @@ GROUPS = {
     ),
 }
 SUBCOMMANDS = {each.name: each for group in GROUPS.values() for each in group}
+CONNECTING = {
+    *(name for name, each in SUBCOMMANDS.items() if each.module in (_ADMIN, _AUTOPILOT, _BACKUP, _SETTINGS)),
+    *("top", "dashboard", "chaos"),
+}
+"""The subcommands that take the connection flags."""

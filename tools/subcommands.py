@@ -12,6 +12,7 @@ from typer.core import TyperCommand, TyperGroup
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.nodes.preflight import with_directive
 from starling.tools.admin.urls import redacted
+from starling.tools.advice import one_run
 from starling.tools.subcommand_table import GROUPS, SUBCOMMANDS
 from starling.tools.version import print_version
 
@@ -122,6 +123,7 @@ def load(args: list[str]) -> TyperGroup:
     return root
 
 
+@one_run()
 def run(args: list[str], root: TyperGroup | None = None) -> int:
     """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr.
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import functools
+import getpass
 import inspect
 import os
 import re
 import ssl
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
@@ -17,6 +19,7 @@ from starling.cluster.node.config.secret_sources import invisible_characters
 from starling.cluster.node.config.text_files import decode_text
 from starling.tools.admin.client import Access, Address, AdminError, ServerError, parse_address
 from starling.tools.admin.urls import is_url, parse_url
+from starling.tools.advice import Flags, use_flags
 from starling.tools.output import print_error
 
 ADDRESS_PARAMETERS = ("where", "node", "can_stop", "nodes", "to", "source", "weight", "primary_id")
@@ -106,9 +109,31 @@ def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
     return tuple(arg for arg in (user, secret) if arg is not None)
 
 
+def _asked_password() -> str:
+    return getpass.getpass() if sys.stdin.isatty() else sys.stdin.readline().rstrip("\r\n")
+
+
+def advised_flags(args: tuple[str, ...], login: tuple[str, ...]) -> Flags:
+    """Lets an advised command find the password where we have, or else ask for it."""
+    file = os.environ.get("STARLING_AUTH_FILE", "")
+    if file and len(login) == 1 and (secret := read_secret(Path(file))):
+        return Flags(args, str(Path(file).absolute())) if login == (secret,) else Flags(args, asks=True)
+    return Flags(args, asks=bool(login) and login[-1] != os.environ.get("REDISCLI_AUTH", "").rstrip("\r\n"))
+
+
 def access(
     user: USER = None,
     password: PASSWORD = None,
+    password_file: Annotated[
+        Path | None,
+        typer.Option(
+            help="File with the password, which is read again after a rotation.", show_default=False
+        ),
+    ] = None,
+    askpass: Annotated[
+        bool,
+        typer.Option("--askpass", help="Ask for the password, unless --password or a URL gives it."),
+    ] = False,
     tls: Annotated[bool, typer.Option("--tls", help="Connect over TLS.")] = False,
     cacert: Annotated[
         Path | None,
@@ -121,10 +146,22 @@ def access(
     insecure: Annotated[bool, typer.Option("--insecure", help="Skip TLS certificate verification.")] = False,
 ) -> Access:
     """Builds the connection settings from command line options. Raises AdminError if they are invalid."""
-    login = login_of(user, password)
+    if password_file is not None and password is None:
+        password = checked_password(read_secret(password_file), password_file)
+        if not password:
+            raise AdminError(f"cannot read a password from {password_file}")
+    login = login_of(user, _asked_password() if askpass and password is None else password)
     if not tls and (cacert or cert or key or insecure):
         raise AdminError("--cacert, --cert, --key and --insecure require --tls")
-    return Access(login, tls_context(cacert, cert, key, insecure=insecure) if tls else None)
+    args = [*(() if user is None else ("--user", user)), *["--tls"] * tls, *["--insecure"] * insecure]
+    # Unlike Python, redis-cli does not look for the key in the certificate's file.
+    for flag, path in (("--cacert", cacert), ("--cert", cert), ("--key", cert and (key or cert))):
+        args += (flag, str(path.absolute())) if path else ()
+    context = tls_context(cacert, cert, key, insecure=insecure) if tls else None
+    if password_file is not None:
+        flags = Flags((*args, "--password-file", str(password_file.absolute())))
+        return Access(login, context, lambda: [read_secret(password_file)], flags=flags)
+    return Access(login, context, flags=advised_flags(tuple(args), login))
 
 
 def _take_urls(arguments: dict[str, Any]) -> dict[str, Any]:
@@ -162,7 +199,8 @@ def _merged(given: dict[str, Any], from_urls: dict[str, Any]) -> dict[str, Any]:
     """An option on the command line overrides the URLs."""
     options = from_urls | {name: value for name, value in given.items() if value not in (None, False)}
     # In redis://WORD@HOST, redis-cli sees a password and redis-py a user. A user would need a password.
-    if "user" in from_urls and "password" not in options and "REDISCLI_AUTH" not in os.environ:
+    has_password = "password" in options or "askpass" in options or "REDISCLI_AUTH" in os.environ
+    if "user" in from_urls and not has_password:
         options |= {"user": given["user"], "password": from_urls["user"]}
     return options
 
@@ -191,6 +229,8 @@ def with_access(subcommand: Callable[..., None]) -> Callable[..., None]:
     def run(**kwargs: Any) -> None:
         given = {name: kwargs.pop(name) for name in options}
         merged = access(**_merged(given, _take_urls(kwargs)))
+        # A program that runs a command of the JSON output cannot answer a prompt, and may not use a shell.
+        use_flags(Flags(merged.flags.args) if kwargs.get("as_json") else merged.flags)
         try:
             subcommand(**kwargs, access=merged)
         except ServerError as error:

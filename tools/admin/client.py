@@ -12,6 +12,8 @@ from typing import Any, TypeAlias
 
 import hiredis
 
+from starling.tools.advice import NO_FLAGS, Flags
+
 Arg: TypeAlias = str | bytes | int
 Address: TypeAlias = tuple[str, int]
 
@@ -81,14 +83,15 @@ class Access:
     """Credentials and TLS settings for connecting to a node.
 
     `login` holds the arguments of AUTH: nothing, a password, or a user and a password. `other_passwords()`
-    returns those to try next, for a local cluster whose nodes may have received a shared one.
-    `identify` is passed on to each Client.
+    returns those to try next, after a rotation.
+    `identify` is passed on to each Client. `flags` give an advised command the same access.
     """
 
     login: tuple[str, ...] = ()
     tls: ssl.SSLContext | None = None
     other_passwords: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
     identify: Callable[[Client], None] | None = field(default=None, compare=False)
+    flags: Flags = field(default=NO_FLAGS, compare=False)
 
 
 NO_AUTH = Access()
@@ -259,7 +262,8 @@ class Client:
             self.identify = identify
 
     def _log_in(self, connection: socket.socket) -> None:
-        logins = [self._access.login, *((each,) for each in self._access.other_passwords() if each)]
+        own = self._access.login
+        logins = [own, *((*own[:-1], each) for each in self._access.other_passwords() if each)]
         reply = None
         for login in filter(None, dict.fromkeys(logins)):
             connection.sendall(_pack(("AUTH", *login)))

@@ -61,7 +61,7 @@ from starling.tools.admin.monitoring.timeline import EventFormatter, describe_ev
 from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.topology import Cluster, Member, read_view
 from starling.tools.admin.verbatim import CallCommand
-from starling.tools.output import out, print_error, say
+from starling.tools.output import out, print_data, print_error, say
 
 app = typer.Typer()
 
@@ -427,7 +427,7 @@ def hot(
     with closing(cluster):
         report = find_hot_spots(cluster, _duration(seconds), count, scan)
     if as_json:
-        say(json_text(report))
+        print_data(json_text(report))
     else:
         print_report(report, has_slots=not cluster.members[0].is_standalone)
 
@@ -591,7 +591,7 @@ def call(
                 text = "\n".join(_reply_lines(reply))
             except (ServerError, UnreachableError, WaitTimeoutError) as error:
                 failed, text = True, f"(error) {getattr(error, 'reply', error)}"
-            say(f"{show(member.address)}: {text}")
+            print_data(f"{show(member.address)}: {text}")
     for reason in cluster.lost.values():
         say(f"(error) not sent: {reason}")
     if failed:

@@ -51,7 +51,7 @@ def _in_full(finding: Finding) -> Text:
     for index, remedy in enumerate(finding.remedies):
         label = "Then" if remedy.follows else "Or" if index else "Do"
         text.append(f"\n  {label}: {remedy.action}{':' if remedy.command else '.'}")
-        text.append(remedy.command and f"\n      {remedy.command}", "cyan")
+        text.append(remedy.command and f"\n      {remedy.full_command}", "cyan")
         text.append(remedy.may_lose and f"\n      This loses {remedy.may_lose}.", "red")
     return text
 

@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import typer
 from rich.table import Table
 
-from starling.tools.admin.access import PASSWORD, USER, login_of
+from starling.tools.admin.access import PASSWORD, USER, advised_flags, login_of
 from starling.tools.admin.checks.advice import too_few_replicas
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import AdminError, config, show
@@ -23,6 +23,7 @@ from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import when_loaded
 from starling.tools.admin.members.form import view
 from starling.tools.admin.members.membership import new_secret
+from starling.tools.advice import use_flags
 from starling.tools.output import out, say
 from starling.tools.up.layout import Layout, read_layout
 from starling.tools.up.local import HOST, LocalCluster
@@ -151,6 +152,8 @@ def up(
             explicit=explicit,
             report=_report,
         )
+        args = *(("--user", user) if user else ()), *(cluster.tls.cli_args() if cluster.tls else ())
+        use_flags(advised_flags(args, cluster.access.login))
         _run(cluster, size, folder, lock.close, detach=detach)
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import inspect
 from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.access import ADDRESS_PARAMETERS, with_access
+from starling.tools.admin.access import ADDRESS_PARAMETERS, access, with_access
 from starling.tools.admin.client import show
 from starling.tools.admin.nodes.topology import parse_nodes
 from starling.tools.admin.urls import Url, parse_url
@@ -43,7 +44,7 @@ def test_the_parts_of_a_url(text, address, options):
 def received(**given):
     """Returns the arguments and the login that a subcommand gets."""
     found = {}
-    options = dict.fromkeys(("user", "password", "tls", "cacert", "cert", "key", "insecure"))
+    options = dict.fromkeys(inspect.signature(access).parameters)
     with_access(lambda **arguments: found.update(arguments))(**options | given)
     return found, found.pop("access").login
 

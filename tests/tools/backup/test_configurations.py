@@ -154,7 +154,8 @@ def test_hosted_sources_are_told_a_way_that_works(launch, starling, tmp_path):
             old.call("SAVE")
             files = old.folder / "dump.rdb"
         else:
-            assert f"`starling backup {old.where} DIR` and `starling restore" in output
+            flags = "--user admin --askpass"
+            assert f"`starling backup {flags} {old.where} DIR` and `starling restore {flags}" in output
             starling("backup", old.where, files, *LOGIN)
         starling("restore", new.where, files, "--yes", *LOGIN)
         assert new.call("GET", command) == b"1"

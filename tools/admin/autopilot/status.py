@@ -176,7 +176,7 @@ class AutopilotStatus:
 def _as_problem(finding: Finding) -> dict[str, Any]:
     """Returns exactly the fields that a problem had in release 1.1."""
     remedies = [
-        {"action": each.action, "command": each.command, "may_lose": each.may_lose}
+        {"action": each.action, "command": each.full_command, "may_lose": each.may_lose}
         for each in finding.remedies
     ]
     return {"kind": finding.kind.code, "nodes": finding.nodes, "text": finding.text, "remedies": remedies}

@@ -24,7 +24,7 @@ from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.admin.health.autopilot import undo_drain, withdrawals
 from starling.tools.admin.health.waiting import Faults
-from starling.tools.output import print_error, say
+from starling.tools.output import print_data, print_error, say
 
 app = typer.Typer()
 
@@ -124,7 +124,7 @@ def _await_stable(control: Control, access: Access) -> AutopilotStatus:
 
 def _print_status(found: AutopilotStatus, *, as_json: bool) -> None:
     for line in [json.dumps(found.as_json())] if as_json else overview_lines(found):
-        say(line)
+        (print_data if as_json else say)(line)
 
 
 def _conclude(line: str, as_json: bool) -> None:
@@ -173,7 +173,7 @@ def status(
             else:
                 answer = read_answer(control.client, access, can_stop)
         for line in [json.dumps(answer.as_json())] if as_json else answer.lines():
-            say(line)
+            (print_data if as_json else say)(line)
         raise typer.Exit(0 if answer.is_yes else NEEDS_OPERATOR)
     if not wait:
         with closing(Client(parse_address(where), access)) as client:

@@ -8,6 +8,7 @@ from starling.tools.admin.client import Access, AdminError, Client, show
 from starling.tools.admin.health import writes
 from starling.tools.admin.health.output import tagged_lines
 from starling.tools.admin.health.reading import read_report
+from starling.tools.advice import complete_command
 
 
 def too_few_replicas(client: Client, access: Access) -> list[str]:
@@ -21,8 +22,9 @@ def slow_failover(client: Client) -> list[str]:
     """Says how to turn on cluster-fast-failover, if a new cluster that is managed by hand lacks it."""
     with suppress(AdminError):
         if client.call("CONFIG", "GET", "cluster-fast-failover")[1:] == [b"no"]:
+            command = f"starling config set {show(client.address)} cluster-fast-failover yes"
             return [
                 "A crashed primary is replaced only after cluster-node-timeout. To replace it at once, run:",
-                f"  starling config set {show(client.address)} cluster-fast-failover yes",
+                f"  {complete_command(command)}",
             ]
     return []

@@ -7,6 +7,8 @@ from dataclasses import asdict, dataclass
 from enum import IntEnum
 from typing import Any, Protocol
 
+from starling.tools.advice import complete_command
+
 
 class Severity(IntEnum):
     INFO = 0
@@ -32,6 +34,11 @@ class Remedy:
     command: str = ""
     may_lose: str = ""
     follows: bool = False
+
+    @property
+    def full_command(self) -> str:
+        """The command with the caller's connection flags."""
+        return complete_command(self.command)
 
     @property
     def line(self) -> str:
@@ -86,7 +93,7 @@ class Finding:
             "severity": self.severity.label,
             "nodes": self.nodes,
             "text": self.text,
-            "remedies": [asdict(each) for each in self.remedies],
+            "remedies": [asdict(each) | {"command": each.full_command} for each in self.remedies],
         }
 
 

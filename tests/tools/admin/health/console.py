@@ -27,7 +27,7 @@ class Console:
     def follow(self, remedy):
         line = remedy["command"].replace("${SECRET:?}", "B").replace("${RULE1:?}", ">B")
         for command in line.split(" && "):
-            if match := re.fullmatch(r"redis-cli -h (\S+) -p 7000 (.*)", command):
+            if match := re.fullmatch(r"redis-cli (?:--user admin )?-h (\S+) -p 7000 (.*)", command):
                 host = next(each for each in self.cluster.hosts if each.host == match[1])
                 assert self.cluster.admin(host).call(*shlex.split(match[2])) in (b"OK", 1)
             else:

@@ -91,7 +91,7 @@ def test_a_rotated_user_that_was_removed_from_all_files_is_reported_after_restar
     assert tool.cluster.valid("app") == ["B"] * 3
     for output in map(tool.run, ("check {}", "config diff {}", "status {} --check")):
         assert "its line was removed" in output
-        assert f"starling acl deluser {ENTRY} app" in output
+        assert f"starling acl deluser --user admin --askpass {ENTRY} app" in output
     tool.cure("user-not-in-files")
     assert tool.cluster.valid("app") == [""] * 3
 
