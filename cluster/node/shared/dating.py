@@ -10,7 +10,7 @@ A modification time would not do: it covers a whole file, and the nodes' clocks 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
@@ -23,7 +23,7 @@ from starling.cluster.node.shared.own_state import (
     shared_parts,
     version_of,
 )
-from starling.cluster.node.shared.own_values import OFF, Fingerprints, Part, rival, whole_fingerprint
+from starling.cluster.node.shared.own_values import OFF, Aliases, Fingerprints, Part, rival, whole_fingerprint
 
 
 class ChangedPart(NamedTuple):
@@ -39,7 +39,7 @@ class ChangedPart(NamedTuple):
     """If CONFIG REWRITE or ACL SAVE has overwritten these same items before, the date that they had then."""
     line: Sequence[str]
     """For requirepass, the passwords of the `user default` line that the node had loaded before this edit."""
-    aliases: Mapping[str, str]
+    aliases: Aliases
     """The fingerprints under which an earlier release may have recorded the items."""
 
 
@@ -71,7 +71,7 @@ def _date_edit(found: ChangedPart, version: int, shared: Fingerprints, history: 
     left_over, is_seen = _compare_with_last(found, version, valid)
     replaced = set() if is_seen else set(history)
     if not is_seen:
-        replaced |= {item for item, alias in found.aliases.items() if alias in replaced}
+        replaced |= {item for item, aliases in found.aliases.items() if replaced.intersection(aliases)}
     retired = (left_over | replaced).intersection(found.items).difference(valid)
     if _has_nothing_new(found, left_over, replaced, retired) or (Part.ABSENT in shared and not is_seen):
         return Dated(found.items, is_certain=is_seen)

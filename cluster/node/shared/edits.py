@@ -26,11 +26,13 @@ from starling.cluster.node.shared.own_state import (
 )
 from starling.cluster.node.shared.own_values import (
     OFF,
+    Aliases,
     Fingerprints,
     Part,
-    aliases_in_1_2,
     directive_values,
+    earlier_aliases,
     fingerprints,
+    fingerprints_in_1_3,
     rival,
     stated_directives,
     stated_users,
@@ -91,11 +93,12 @@ class EditTracker:
     def parse_users(self, options: ServerOptions, acl_text: str) -> Mapping[Key, Fingerprints]:
         """Returns the parts that the users' lines state. Raises UserError."""
         self._lines, stated = stated_users(options.user, acl_text, all_channels=self._file.all_channels)
+        self._file.in_1_3 |= fingerprints_in_1_3(self._lines.values())
         return stated
 
-    def aliases(self, key: Key, shared: bytes | None, *values: bytes | None) -> dict[str, str]:
-        """Returns release 1.2's fingerprints of a user's line, and of further `values` of that user."""
-        return aliases_in_1_2(key, (self._lines.get(key), *values), shared)
+    def aliases(self, key: Key, shared: bytes | None, *values: bytes | None) -> Aliases:
+        """Returns earlier releases' fingerprints of a user's line, and of further `values` of that user."""
+        return earlier_aliases(key, (self._lines.get(key), *values), shared)
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
         """Dates the `items` of a part whose previous state was `last`. `is_seen` says that the node knows
@@ -104,11 +107,11 @@ class EditTracker:
         if last is not None and last.fingerprints == items:
             return last
         aliases = self.aliases(key, self._content.get(*key).value)
-        items_in_1_2 = [aliases.get(each, each) for each in items]
-        if last is not None and last.fingerprints == items_in_1_2 and not is_seen:
+        earlier = [alias for each in items for alias in reversed(aliases.get(each, []))]
+        if last is not None and not is_seen and set(last.fingerprints).intersection(earlier):
             return last._replace(fingerprints=items)
         versions = self._file.overwritten.pop(_name(key, part), {})
-        overwritten = versions.get(" ".join(items), versions.get(" ".join(items_in_1_2)))
+        overwritten = next((versions[each] for each in (" ".join(items), *earlier) if each in versions), None)
         if overwritten is not None:
             self._saved_users.get(key, {}).pop(part, None)
         line = default_user.loaded_line(self.state) if key == REQUIREPASS and self._file.was_readable else ()

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.shared.own_state import OUTDATED, Dated, shared_parts
-from starling.cluster.node.shared.own_values import Fingerprints, Part, fingerprints, rival, whole_fingerprint
+from starling.cluster.node.shared.own_values import Aliases, Fingerprints, Part, digest, fingerprints, rival
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, former_key, shared_entry
 
 EDITS_PREFIX: Final = b"edited "
@@ -31,11 +31,12 @@ _SET_PARTS: Final = "="
 """In a history, this prefix lists the parts that the last change has set, even if to their old values.
 Without any parts, it only shows that a history is being kept for the entry.
 """
-_EXACT: Final = f"{Part.PASSWORDS}x"
-"""Permissions that have an alias are listed by that, and by their exact fingerprint after this prefix.
-Release 1.2 counts such items as the oldest passwords, so they take none of its 16 places for permissions.
+_FURTHER: Final = (f"{Part.PASSWORDS}x", f"{Part.PASSWORDS}y")
+"""Permissions that have aliases are listed by the oldest one, and by their other fingerprints after these
+prefixes. Release 1.3 knows only the first, and 1.2 neither. They count such items as the oldest passwords,
+which take none of their places for permissions.
 """
-_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, _EXACT: 16, Part.ENABLED: 2}
+_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, **dict.fromkeys(_FURTHER, 16), Part.ENABLED: 2}
 """A stored history may list its exact fingerprints without the prefix, so 16 values can take 32 places."""
 
 
@@ -54,7 +55,7 @@ def _tokens(listed: bytes) -> frozenset[bytes]:
 
 def edit_token(key: Key, value: bytes | None, version: int) -> bytes:
     """Returns the token by which a member reports that it has edited this version of an entry to `value`."""
-    return f"{whole_fingerprint(key, {key: value})}@{version}".encode()
+    return f"{digest(key, value)}@{version}".encode()
 
 
 def is_listed(content: Content, version: int) -> bool:
@@ -82,7 +83,7 @@ def replaced_key(key: Key) -> Key:
 
 def former(content: Content, key: Key) -> list[str]:
     """Returns the fingerprints of an entry's replaced parts, newest first."""
-    return [each.removeprefix(_EXACT) for each in _stored(content, key)]
+    return [each[2:] if each.startswith(_FURTHER) else each for each in _stored(content, key)]
 
 
 def _stored(content: Content, key: Key) -> list[str]:
@@ -110,7 +111,7 @@ class Replacement(NamedTuple):
     """Whether the author's configuration has the entry."""
     is_adopted: bool
     """Whether the change shares an edit that all members have."""
-    aliases: dict[str, str]
+    aliases: Aliases
     """The fingerprints by which an earlier release recognizes the replaced parts after a downgrade."""
 
 
@@ -155,12 +156,16 @@ def _replaced(change: Replacement, old: Fingerprints, untouched: set[Part]) -> l
     replaced = [one for part, items in earlier if items != new.get(part) for one in items if one not in valid]
     if (Part.PASSWORDS, []) in earlier and new.get(Part.PASSWORDS):
         replaced.append(NO_PASSWORDS)
-    exact = [_EXACT + each for each in replaced if each in change.aliases]
-    return [change.aliases.get(each, each) for each in replaced] + exact
+    forms = ([*change.aliases.get(each, ()), each] for each in replaced)
+    return [prefix + one for each in forms for prefix, one in zip(("", *_FURTHER), each, strict=False)]
+
+
+def _prefix(item: str) -> str:
+    return item[:2] if item.startswith(_FURTHER) else item[0]
 
 
 def _newest(history: list[str]) -> list[str]:
-    prefixes, kept = {each: _EXACT if each.startswith(_EXACT) else each[0] for each in history}, []
+    prefixes, kept = {each: _prefix(each) for each in history}, []
     for prefix, count in _KEPT.items():
         kept += [each for each in prefixes if prefixes[each] == prefix][:count]
     return kept

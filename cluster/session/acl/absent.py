@@ -1,15 +1,15 @@
-"""The commands and ACL categories of newer Redis and Valkey releases that Starling does not have.
+"""The commands and ACL categories of Redis 8 and Valkey that a release of Starling may lack.
 
-Their ACL files may name them. Allowing or denying such a command changes nothing. Implementing one changes
-how an existing `user` line is parsed, which `aliases_in_1_2()` keeps from counting as an edit.
+ACL files may name them. A user keeps such a rule even while it has no effect, so that its rules read the same
+in the release that adds the command. Leave a name here when you implement it.
 """
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
-ABSENT_CATEGORIES: Final = frozenset(("array", "bloom", "cms", "cuckoo", "tdigest", "timeseries", "topk"))
-
+_CATEGORIES: Final = "@array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk"
 _COMMANDS: Final = """
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext
     arop arring arscan arseek arset
@@ -19,11 +19,13 @@ _COMMANDS: Final = """
     hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
 """
-_MODULE_PREFIXES: Final = ("bf.", "cf.", "cms.", "ft.", "json.", "tdigest.", "topk.", "ts.")
+_NAMES: Final = frozenset(f"{_CATEGORIES} {_COMMANDS}".encode().split())
+_MODULE_PREFIXES: Final = (b"bf.", b"cf.", b"cms.", b"ft.", b"json.", b"tdigest.", b"topk.", b"ts.")
 """The commands of the modules that Redis 8 is bundled with."""
+NAME: Final = re.compile(rb"[\w.|@-]+")
+"""The names that a command can have. `-bf.*` would seem to have an effect, and a space ends a rule."""
 
 
-def is_absent_command(name: bytes) -> bool:
-    """Whether a name that is not in the command table is a command of a newer server, not a typing error."""
-    text = name.lower().decode(errors="replace")
-    return text in _COMMANDS.split() or text.startswith(_MODULE_PREFIXES)
+def may_be_absent(name: bytes) -> bool:
+    """Whether a command or `@category` belongs to a newer server, and so is no typing error."""
+    return name.lower() in _NAMES or name.lower().startswith(_MODULE_PREFIXES)

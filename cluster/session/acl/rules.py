@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from starling.cluster.session.acl.absent import ABSENT_CATEGORIES, is_absent_command
+from starling.cluster.session.acl.absent import NAME, may_be_absent
 from starling.cluster.session.acl.selector import ANY, READ, WRITE, Selector
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.value_types import declared_categories
@@ -114,9 +114,7 @@ def _add_channel(selector: Selector, pattern: bytes) -> None:
 
 
 def _set_category(selector: Selector, name: str, allowed: bool) -> None:
-    if name in ABSENT_CATEGORIES:
-        return
-    if name not in every_category():
+    if name not in every_category() and not may_be_absent(b"@" + name.encode()):
         raise UnknownNameError(UNKNOWN)
     for spec in every_command():
         if name in spec.categories:
@@ -125,7 +123,9 @@ def _set_category(selector: Selector, name: str, allowed: bool) -> None:
 
 
 def _set_command(selector: Selector, name: bytes, allowed: bool) -> None:
-    if find_command(name) is None and is_absent_command(name):
+    if find_command(name) is None and may_be_absent(name):
+        if NAME.fullmatch(name):
+            selector.add_command_rule(name, allowed)
         return
     parent, bar, argument = name.rpartition(b"|")
     spec = find_command(parent if bar and allowed else name)

@@ -395,7 +395,7 @@ def test_an_old_template_rolls_back_only_what_an_edit_has_changed(configured):
     assert cluster.valid("app") == ["B"] * 3
 
 
-@pytest.mark.parametrize(("rule", "kept"), [("-keys", 32), ("-@json", 16)])
+@pytest.mark.parametrize(("rule", "kept"), [("-keys", 32), ("-@json", 16), ("-@json -@topk", 16)])
 def test_an_old_template_restores_none_of_the_last_replaced_permissions(configured, rule, kept):
     cluster = configured(acl=[f"user app on >A +@all {rule}"])
     cluster.do("ACL SETUSER app -flushall")
@@ -407,6 +407,17 @@ def test_an_old_template_restores_none_of_the_last_replaced_permissions(configur
     cluster.edit("user app ", f"on >A +@all {rule}", ACL)
     cluster.roll("blank")
     assert all(b"-flushall" in user_value(user(host, "app")) for host in cluster.hosts)
+
+
+def test_an_edit_of_a_rule_for_an_absent_command_is_shared(configured):
+    cluster = configured(acl=["user app on >A +@all"])
+    cluster.do("ACL SETUSER app resetpass >B -keys")
+    cluster.edit("user app ", "on >A +@all -keys -ts.add", ACL)
+    cluster.roll()
+    cluster.edit("user app ", None, ACL)
+    cluster.roll()
+    assert all(user_value(user(host, "app")).endswith(b"-keys -ts.add") for host in cluster.hosts)
+    assert cluster.valid("app") == ["B"] * 3
 
 
 def test_channels_that_a_user_has_by_default_can_be_revoked(configured):

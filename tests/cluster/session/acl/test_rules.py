@@ -76,3 +76,11 @@ def test_a_key_pattern_after_allkeys_is_rejected() -> None:
     apply(selector, b"allkeys")
     with pytest.raises(RuleError, match="Try 'resetkeys' to start with an empty list of patterns"):
         apply(selector, b"~a")
+
+
+def test_a_rule_for_an_absent_command_is_listed_and_allows_nothing() -> None:
+    selector = empty_selector()
+    for rule in (b"+@TOPK", b"+ts.add", b"+vadd", b"-TS.ADD", b"+ts.x +@all", b"+ts.x)"):
+        apply(selector, rule)
+    assert selector_text(selector) == b"resetchannels -@all +@topk +vadd -ts.add"
+    assert not any(selector.permits(spec.name) for spec in every_command())
