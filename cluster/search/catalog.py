@@ -18,7 +18,7 @@ from starling.cluster.store.table import Slot
 from starling.protocol.search_definitions import NO_STAMP, Definitions, Stamp
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
     from starling.cluster.search.schema import Schema
 
 
@@ -74,7 +74,7 @@ class Catalog(KeyObserver):
 
     def create(self, schema: Schema, args: Sequence[bytes]) -> None:
         """Adds an index with a new name. `args` are those that the schema was parsed from."""
-        from starling.cluster.search.index import Index
+        from starling.cluster.search.indexing.index import Index
 
         index = self.indexes[schema.name] = Index(schema, self._environment, self._active)
         self._definitions = None

@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
-from starling.cluster.search.pages import DAMAGED
+from starling.cluster.search.collecting.pages import DAMAGED
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.keyslot import SLOTS
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
 
 _HIGHEST = b"uses", b"last_sweep_ns"
 """These are not added up. One query uses every shard."""

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from typing import Any
 
     from starling.cluster.search.fields.vector import VectorIndex
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.query.options import QueryOptions
-    from starling.cluster.search.snapshot import Snapshot
 
 _NO_IDS = BitMap()
 _KEYS_PER_STEP = 2000

@@ -17,7 +17,7 @@ from zlib import crc32
 
 import pytest
 
-from starling.cluster.search import scoring
+from starling.cluster.search.ranking import scoring
 from tests.parity.drive import COMMANDS_WANTED, FIRST_SEED
 from tests.support.frames import parse_reply
 from tests.support.local import Local

@@ -17,9 +17,9 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.schema import Schema
-    from starling.cluster.search.snapshot import Snapshot
     from starling.cluster.search.steps import Steps
 
 __all__ = [

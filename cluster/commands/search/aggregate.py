@@ -29,9 +29,9 @@ from starling.protocol.resp.types import OK, Reply
 if TYPE_CHECKING:
     from starling.cluster.search.aggregation.request import Request
     from starling.cluster.search.catalog import Catalog
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.schema import Schema
-    from starling.cluster.search.snapshot import Snapshot
     from starling.cluster.search.steps import Steps
     from starling.protocol.search_definitions import Definitions
 

@@ -19,7 +19,7 @@ from starling.protocol.data_state import DISCARDED
 from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
 
 ATOMIC_KEYS_MAX: Final = 500
 _INTERRUPTED: Final = ErrorReply(

@@ -26,7 +26,7 @@ from starling.protocol.resp.types import OK, Reply
 from starling.protocol.search_definitions import Definitions
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
 
 Handler = Callable[..., Reply]
 

@@ -22,7 +22,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import DoubleText, MapReply, Reply, SetReply, Status
 
 if TYPE_CHECKING:
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
     from starling.cluster.search.schema import Field, Schema
     from starling.cluster.search.steps import Steps
 

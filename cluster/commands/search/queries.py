@@ -11,15 +11,15 @@ from starling.cluster.commands.search.access import find_index, run_query, searc
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
 from starling.cluster.commands.search.slices import Calls
-from starling.cluster.search.merging import merge_page, merge_tags
-from starling.cluster.search.pages import DAMAGED, WINDOW
+from starling.cluster.search.collecting.merging import merge_page, merge_tags
+from starling.cluster.search.collecting.pages import DAMAGED, WINDOW
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
     from starling.cluster.commands.search.shards.share import Work
-    from starling.cluster.search.index import Index
+    from starling.cluster.search.indexing.index import Index
 
 _MARGINS: Final = (8, 512, 1 << 62)
 """The rows that a shard loads on each side of the page, in each further round. The last one loads all."""
@@ -31,7 +31,7 @@ _DIGITS_MAX: Final = 19
 @cache
 def _results() -> ModuleType:
     """A node without an index does not need this module, nor its libraries."""
-    return import_module("starling.cluster.search.results")
+    return import_module("starling.cluster.search.collecting.results")
 
 
 @search_command(

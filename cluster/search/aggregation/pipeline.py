@@ -29,18 +29,18 @@ from starling.cluster.search.aggregation.values import (
     shown_as,
     size_of,
 )
-from starling.cluster.search.loading import load_all
+from starling.cluster.search.collecting.loading import load_all
+from starling.cluster.search.collecting.sorting import Order, first_ids
 from starling.cluster.search.planner import Found, find
 from starling.cluster.search.query.parser import parse_query
 from starling.cluster.search.query.tree import Nearest, Node
-from starling.cluster.search.scoring import scores
-from starling.cluster.search.sorting import Order, first_ids
+from starling.cluster.search.ranking.scoring import scores
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.schema import Schema
-    from starling.cluster.search.snapshot import Snapshot
 
 Groups: TypeAlias = "dict[tuple[Any, ...], list[Any]]"
 """The states of each group's reducers."""

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from starling.cluster.search.aggregation.values import Value, items_of, shown_as, to_number
-from starling.cluster.search.loading import path_reader
+from starling.cluster.search.collecting.loading import path_reader
 from starling.cluster.search.words import folded
 from starling.cluster.store.json.nodes import kind_of
 from starling.cluster.store.json.scalars import unquoted
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 ABSENT = items_of(())
 """No property of a document is a list."""

@@ -29,14 +29,14 @@ from starling.cluster.search.aggregation.reading import ABSENT, Reader
 from starling.cluster.search.aggregation.reducers import Reducer
 from starling.cluster.search.aggregation.request import Arrange, Request
 from starling.cluster.search.aggregation.values import ID, RANK, Rows, identity, size_of
-from starling.cluster.search.pages import DAMAGED
+from starling.cluster.search.collecting.pages import DAMAGED
 from starling.cluster.search.query.tree import Nearest
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.schema import Schema
-    from starling.cluster.search.snapshot import Snapshot
 
 _FORMAT = 1
 """It must change with the cut, the order of the readers and the pieces of the reducers."""

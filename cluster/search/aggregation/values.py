@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from math import nan
 from typing import Any, TypeAlias
 
-from starling.cluster.search.loading import number_text
+from starling.cluster.search.collecting.loading import number_text
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.protocol.resp.types import Reply
 

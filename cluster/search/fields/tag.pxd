@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.search.fields.base cimport FieldIndex
-from starling.cluster.search.terms cimport Terms
+from starling.cluster.search.text.terms cimport Terms
 from starling.cluster.search.words cimport folded
 
 

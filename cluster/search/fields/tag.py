@@ -9,7 +9,7 @@ from starling.cluster.search.fields.json_values import scalars
 from starling.cluster.search.query.tree import Pattern, Tags
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.terms import Terms
+from starling.cluster.search.text.terms import Terms
 from starling.cluster.search.words import folded
 from starling.cluster.store.json.scalars import unquoted
 

@@ -1,9 +1,9 @@
 cimport cython
 
 from starling.cluster.search.bitmaps cimport united
-from starling.cluster.search.corpus cimport Corpus
+from starling.cluster.search.text.corpus cimport Corpus
 from starling.cluster.search.fields.base cimport FieldIndex
-from starling.cluster.search.occurrences cimport Part, Reader
+from starling.cluster.search.text.occurrences cimport Part, Reader
 from starling.cluster.search.query.tree cimport And, Optional, Or, Pattern, Term
 from starling.cluster.search.words cimport folded
 

@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING
 from pyroaring import BitMap
 
 from starling.cluster.search.bitmaps import united
-from starling.cluster.search.corpus import Corpus
 from starling.cluster.search.fields.base import FieldIndex
 from starling.cluster.search.fields.json_values import scalars
-from starling.cluster.search.occurrences import Part, Reader, Section
 from starling.cluster.search.query.tree import And, Node, Optional, Or, Pattern, Term
 from starling.cluster.search.schema import Field, Schema
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.terms import Terms
-from starling.cluster.search.vocabulary import stem_of
+from starling.cluster.search.text.corpus import Corpus
+from starling.cluster.search.text.occurrences import Part, Reader, Section
+from starling.cluster.search.text.terms import Terms
+from starling.cluster.search.text.vocabulary import stem_of
 from starling.cluster.search.words import DEFAULT_STOPWORDS, folded
 from starling.cluster.store.json.scalars import unquoted
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 _MAX_WEIGHT = 1 << 24
 _WORDS_PER_STEP = 200

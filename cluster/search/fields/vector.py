@@ -26,7 +26,7 @@ from starling.cluster.search.vectors.space import Space
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 _ALWAYS_EXACT = 1000
 """Measuring so many documents takes about as long as estimating them."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.search.scoring import SCORERS
+from starling.cluster.search.ranking.scoring import SCORERS
 from starling.cluster.search.words import LANGUAGES
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.cluster.store.values.integers import parse_integer

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from starling.cluster.search.index import DIRTY_MAX
+from starling.cluster.search.indexing.index import DIRTY_MAX
 from starling.cluster.spec.command import COMMANDS
 from starling.extending import OK, CommandError, Hash, command
 from tests.support.local import Local, QuietHost

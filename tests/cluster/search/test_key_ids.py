@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from starling.cluster.search.key_ids import KeyIds
+from starling.cluster.search.indexing.key_ids import KeyIds
 
 pytestmark = pytest.mark.both_builds
 

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from starling.cluster.search.merging import merge_page
-from starling.cluster.search.pages import HEADER, Header
+from starling.cluster.search.collecting.merging import merge_page
+from starling.cluster.search.collecting.pages import HEADER, Header
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.primitives import encode_command
 

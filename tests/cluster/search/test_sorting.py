@@ -6,7 +6,7 @@ from math import inf
 import pytest
 from pyroaring import BitMap
 
-from starling.cluster.search import sorting
+from starling.cluster.search.collecting import sorting
 from starling.cluster.search.fields import number_order, numeric
 from starling.cluster.search.fields.sort_texts import SortTexts
 from starling.cluster.search.query.tree import Range

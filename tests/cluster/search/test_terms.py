@@ -6,9 +6,9 @@ from random import Random
 import pytest
 from pyroaring import BitMap
 
-from starling.cluster.search import terms as terms_module
 from starling.cluster.search.query.tree import Pattern
-from starling.cluster.search.terms import Terms
+from starling.cluster.search.text import terms as terms_module
+from starling.cluster.search.text.terms import Terms
 from starling.cluster.spec.errors import CommandError
 
 

@@ -6,11 +6,11 @@ from random import Random
 import pytest
 from pyroaring import BitMap
 
-from starling.cluster.search import corpus, occurrences
 from starling.cluster.search.fields.text import TextIndex
+from starling.cluster.search.ranking.scoring import SCORERS
 from starling.cluster.search.schema import Field, Schema
-from starling.cluster.search.scoring import SCORERS
-from starling.cluster.search.vocabulary import stem_of
+from starling.cluster.search.text import corpus, occurrences
+from starling.cluster.search.text.vocabulary import stem_of
 from starling.cluster.search.words import LANGUAGES, words_of
 from tests.support.frames import parse_reply
 from tests.support.local import Local

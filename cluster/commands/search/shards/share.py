@@ -17,8 +17,8 @@ from starling.protocol.resp.types import Reply
 if TYPE_CHECKING:
     from pyroaring import BitMap
 
-    from starling.cluster.search.index import Index
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.index import Index
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.steps import Steps
 
     Work = Callable[[Snapshot], Steps[list[bytes]]]

@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from starling.cluster.search import pages
+from starling.cluster.search.collecting import pages
 from starling.cluster.store.values.geohash import distance_m
 from starling.protocol.resp.writer import encoded
 

@@ -6,7 +6,7 @@ from itertools import product
 import pytest
 
 from starling.cluster.commands.search import queries
-from starling.cluster.search import merging, pages, results
+from starling.cluster.search.collecting import merging, pages, results
 from starling.cluster.server.node_calls import NodeCalls
 from tests.cluster.node.simulated import is_error, standalone
 from tests.support.search_requests import SearchQueries, SearchWrites, definitions

@@ -8,10 +8,10 @@ from __future__ import annotations
 from pyroaring import BitMap
 
 from starling.cluster.search.bitmaps import bitmap_of, united
-from starling.cluster.search.occurrences import GAP, Part, Reader, Section
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.terms import Terms
-from starling.cluster.search.vocabulary import Vocabulary
+from starling.cluster.search.text.occurrences import GAP, Part, Reader, Section
+from starling.cluster.search.text.terms import Terms
+from starling.cluster.search.text.vocabulary import Vocabulary
 from starling.cluster.search.words import piece_end, words_of
 from starling.cluster.store.values.signals import handle_signals
 

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.search.contents cimport Contents
+from starling.cluster.search.indexing.contents cimport Contents
 from starling.cluster.store.keyspace cimport Keyspace
 
 

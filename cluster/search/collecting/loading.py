@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from starling.cluster.search.extraction import JsonPaths
+from starling.cluster.search.indexing.extraction import JsonPaths
 from starling.cluster.store.json.nodes import kind_of
 from starling.cluster.store.json.path import InvalidPath
 from starling.cluster.store.json.scalars import unquoted
 from starling.protocol.doubles import parse_decimal
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 Loader: TypeAlias = Callable[[int], bytes | None]
 

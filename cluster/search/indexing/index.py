@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any
 from pyroaring import BitMap
 from xxhash import xxh3_64_intdigest
 
-from starling.cluster.search.contents import Contents
-from starling.cluster.search.extraction import JsonPaths, unexpired_values
+from starling.cluster.search.indexing.contents import Contents
+from starling.cluster.search.indexing.extraction import JsonPaths, unexpired_values
+from starling.cluster.search.indexing.snapshot import Snapshot, keep_value
 from starling.cluster.search.schema import Schema
-from starling.cluster.search.snapshot import Snapshot, keep_value
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.json.document import Document

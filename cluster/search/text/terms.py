@@ -13,9 +13,9 @@ from pyroaring import BitMap
 from sortedcontainers import SortedList
 
 from starling.cluster.search.bitmaps import bitmap_of, united
-from starling.cluster.search.patterns import Matcher
 from starling.cluster.search.query.tree import Pattern
 from starling.cluster.search.steps import Steps
+from starling.cluster.search.text.patterns import Matcher
 from starling.cluster.spec.errors import CommandError
 
 MAX_EXPANSIONS = 100_000

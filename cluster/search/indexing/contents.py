@@ -13,7 +13,7 @@ from pyroaring import BitMap
 
 from starling.cluster.search.fields.base import FieldIndex, NotIndexable
 from starling.cluster.search.fields.sort_texts import SortTexts
-from starling.cluster.search.key_ids import KeyIds
+from starling.cluster.search.indexing.key_ids import KeyIds
 from starling.cluster.search.schema import Field, Schema
 from starling.cluster.search.steps import Steps
 from starling.cluster.store.values.storage import shrink_dict

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from pyroaring import BitMap
 
-from starling.cluster.search.fields.tag import TagIndex
-from starling.cluster.search.loading import Loader, load_all, loader, number_text
-from starling.cluster.search.pages import (
+from starling.cluster.search.collecting.loading import Loader, load_all, loader, number_text
+from starling.cluster.search.collecting.pages import (
     HEADER,
     WINDOW,
     check_size,
@@ -20,12 +19,13 @@ from starling.cluster.search.pages import (
     reply_end,
     reply_start,
 )
+from starling.cluster.search.collecting.request import SearchRequest
+from starling.cluster.search.collecting.sorting import Order, best_ids, field_order, first_ids
+from starling.cluster.search.fields.tag import TagIndex
 from starling.cluster.search.planner import Found, find
 from starling.cluster.search.query.tree import Nearest
+from starling.cluster.search.ranking.scoring import scores
 from starling.cluster.search.reply_memory import ReplyMemory
-from starling.cluster.search.request import SearchRequest
-from starling.cluster.search.scoring import scores
-from starling.cluster.search.sorting import Order, best_ids, field_order, first_ids
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.builder import new_builder
@@ -33,7 +33,7 @@ from starling.protocol.resp.types import Encoded, MapReply, Reply, SetReply, Sta
 from starling.protocol.resp.writer import encode
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 _BYTES_PER_STEP = 64 << 10
 _LOAD_BYTES = 128

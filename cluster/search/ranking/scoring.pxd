@@ -1,8 +1,8 @@
 cimport cython
 
 from starling.cluster.search.bitmaps cimport Ids
-from starling.cluster.search.corpus cimport Corpus
-from starling.cluster.search.occurrences cimport Part, Reader, spread
+from starling.cluster.search.text.corpus cimport Corpus
+from starling.cluster.search.text.occurrences cimport Part, Reader, spread
 from starling.cluster.search.query.tree cimport And, Everything, Nearest, Not, Optional, Or, Tags, Term
 
 cdef int _BM25STD, _BM25, _TFIDF, _DOCNORM, _DISMAX

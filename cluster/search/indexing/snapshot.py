@@ -6,7 +6,7 @@ from typing import Any
 
 from pyroaring import BitMap
 
-from starling.cluster.search.contents import Contents
+from starling.cluster.search.indexing.contents import Contents
 from starling.cluster.search.schema import Field
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.footprint import estimated_bytes

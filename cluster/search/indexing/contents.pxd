@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.search.key_ids cimport KeyIds
+from starling.cluster.search.indexing.key_ids cimport KeyIds
 
 cdef Py_ssize_t _KEY_OVERHEAD_BYTES
 

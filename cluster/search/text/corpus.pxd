@@ -1,8 +1,8 @@
 cimport cython
 
 from starling.cluster.search.bitmaps cimport bitmap_of, united
-from starling.cluster.search.occurrences cimport Part, Reader, Section
-from starling.cluster.search.terms cimport Terms
+from starling.cluster.search.text.occurrences cimport Part, Reader, Section
+from starling.cluster.search.text.terms cimport Terms
 from starling.cluster.search.words cimport piece_end, words_of
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import isnan
 
-from starling.cluster.search.pages import RESULTS_MAX
+from starling.cluster.search.collecting.pages import RESULTS_MAX
 from starling.cluster.search.query.conditions import circle_of, number_of, range_of
 from starling.cluster.search.query.options import QueryOptions, list_after
 from starling.cluster.search.query.parser import parse_query

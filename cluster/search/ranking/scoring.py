@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 from pyroaring import BitMap
 
-from starling.cluster.search.occurrences import Part, Reader, spread
 from starling.cluster.search.query.tree import And, Everything, Nearest, Node, Not, Optional, Or, Tags, Term
 from starling.cluster.search.steps import Steps
+from starling.cluster.search.text.occurrences import Part, Reader, spread
 
 if TYPE_CHECKING:
+    from starling.cluster.search.indexing.snapshot import Snapshot
     from starling.cluster.search.planner import Found
-    from starling.cluster.search.snapshot import Snapshot
 
 SCORERS = ("BM25STD", "BM25", "TFIDF", "TFIDF.DOCNORM", "DISMAX", "DOCSCORE")
 """The first is the default."""

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from pyroaring import BitMap
 
+from starling.cluster.search.collecting.loading import Loader, number_in, path_reader
 from starling.cluster.search.fields.numeric import NumericIndex
 from starling.cluster.search.fields.sort_texts import SortTexts
-from starling.cluster.search.loading import Loader, number_in, path_reader
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
 
 if TYPE_CHECKING:
-    from starling.cluster.search.snapshot import Snapshot
+    from starling.cluster.search.indexing.snapshot import Snapshot
 
 _Row: TypeAlias = tuple[Any, bytes, int]
 """A value, a key and an id."""

@@ -7,7 +7,7 @@ from heapq import merge
 from itertools import islice
 from typing import TypeAlias
 
-from starling.cluster.search.pages import (
+from starling.cluster.search.collecting.pages import (
     DAMAGED,
     check_size,
     check_tags,

@@ -8,7 +8,7 @@ from functools import cache
 
 import snowballstemmer
 
-from starling.cluster.search.terms import shrunk
+from starling.cluster.search.text.terms import shrunk
 
 _ALGORITHMS = {"dutch": "dutch_porter"}
 """Snowball 3 has given the name to another algorithm than that of Redis."""

@@ -1,5 +1,5 @@
-from starling.cluster.search.loading cimport load_all
-from starling.cluster.search.pages cimport check_size, rank_of, reply_end, reply_start
+from starling.cluster.search.collecting.loading cimport load_all
+from starling.cluster.search.collecting.pages cimport check_size, rank_of, reply_end, reply_start
 from starling.cluster.search.planner cimport Found
 from starling.cluster.store.values.hash cimport Hash
 from starling.protocol.resp.builder cimport new_builder

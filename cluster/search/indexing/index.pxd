@@ -1,7 +1,7 @@
 cimport cython
 
-from starling.cluster.search.contents cimport Contents
-from starling.cluster.search.extraction cimport JsonPaths
+from starling.cluster.search.indexing.contents cimport Contents
+from starling.cluster.search.indexing.extraction cimport JsonPaths
 from starling.cluster.store.key_entry cimport KeyEntry
 from starling.cluster.store.keyspace cimport Keyspace
 from starling.cluster.store.values.field_table cimport FieldTable

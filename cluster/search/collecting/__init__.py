@@ -1,0 +1,1 @@
+"""Selects the results of FT.SEARCH, loads their values, and merges those of shards."""

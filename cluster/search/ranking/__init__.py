@@ -1,0 +1,1 @@
+"""Scores the documents that a query has found."""

@@ -1,0 +1,1 @@
+"""The words of TEXT and TAG fields: their postings, patterns, stems and positions."""
