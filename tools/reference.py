@@ -7,7 +7,7 @@ import inspect
 import re
 from collections.abc import Iterable, Iterator
 from enum import Enum
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ import typer.main
 from starling.cluster.spec import option_kinds as kinds
 from starling.cluster.spec.directives import STARLING_ONLY, Directives
 from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
+from starling.cluster.spec.search_directives import SearchDirectives
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.tools import command_table
 from starling.tools.admin.access import access
@@ -69,7 +70,7 @@ def configuration_page() -> str:
     """Returns docs/configuration.md: Starling's directives, then Redis's, then those without effect."""
     own: list[str] = []
     sections = {"Starling's own directives": own}
-    for section, option, description in _documented_directives():
+    for section, option, description in chain(*map(_documented_directives, (Directives, SearchDirectives))):
         items = own if option.name in STARLING_ONLY else sections.setdefault(section, [])
         items.append(_directive_item(option, description))
     parts = [_CONFIGURATION]
@@ -89,11 +90,11 @@ def configuration_page() -> str:
     return "\n".join(parts)
 
 
-def _documented_directives() -> Iterator[tuple[str, kinds.Option[Any], str]]:
+def _documented_directives(holder: type) -> Iterator[tuple[str, kinds.Option[Any], str]]:
     """Yields (section heading, directive, docstring) for each configuration directive. It parses the source
-    of the Directives class, because Python discards attribute docstrings.
+    of their class, because Python discards attribute docstrings.
     """
-    source = inspect.getsource(Directives)
+    source = inspect.getsource(holder)
     lines = source.splitlines()
     (declarations,) = ast.parse(source).body
     assert isinstance(declarations, ast.ClassDef)
@@ -105,7 +106,7 @@ def _documented_directives() -> Iterator[tuple[str, kinds.Option[Any], str]]:
                 if line_above.startswith("# "):
                     section = line_above.removeprefix("# ")
                 if isinstance(following, ast.Expr):
-                    yield section, getattr(Directives, attribute), ast.literal_eval(following.value)
+                    yield section, getattr(holder, attribute), ast.literal_eval(following.value)
 
 
 def _directive_item(option: kinds.Option[Any], description: str) -> str:

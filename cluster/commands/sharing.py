@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
+from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 NESTED: Final = (
@@ -17,6 +19,16 @@ NESTED: Final = (
 _UNBLOCKED: Final = ErrorReply(
     b"TRYAGAIN The client was unblocked before the change was agreed. It may still apply."
 )
+
+
+def require_command(ctx: Context, name: str, instead: str) -> None:
+    """Raises CommandError unless the client could run the command `name`, whose work `instead` does."""
+    argv = name.encode().split(b"|")
+    spec = ctx.server.runner.lookup(argv)
+    if spec is None or spec.name != name:
+        raise CommandError(f"ERR The '{name}' command is renamed or disabled, so {instead} refuses it too")
+    if error := denied(ctx.server, ctx.session, spec, argv):
+        raise CommandError(bytes(error))
 
 
 def await_agreement(ctx: Context, submit: Callable[[Callable[[Reply], None]], None]) -> Reply:

@@ -14,7 +14,7 @@ from starling.cluster.core.settings import (
     StandalonePorts,
 )
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
+from starling.protocol.gossip.health import DEFAULT_PRIORITY, IndexState, NodeHealth
 from starling.protocol.gossip.messages import REPLICA_LOADING, Ack, ClaimFact, FailFact, MemberFact, Probe
 
 
@@ -50,8 +50,8 @@ class Peer:
 
     Failover:
 
-    - `health`, `priority`, `link_down`, `saved_id`, `saved_offset`: as in its last Probe or Ack. An older
-      release has the defaults.
+    - `health`, `indexes`, `priority`, `link_down`, `saved_id`, `saved_offset`: as in its last Probe or Ack.
+      An older release has the defaults.
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/epoch_grants.py).
@@ -100,6 +100,7 @@ class Peer:
     wants_replicas: bool = False
     is_loading: bool = False
     health: NodeHealth = NodeHealth.OK
+    indexes: IndexState = IndexState.BUILT
     priority: int = DEFAULT_PRIORITY
     link_down: bool = False
     saved_id: str = ""
@@ -133,6 +134,8 @@ class Peer:
         self.saved_id, self.saved_offset = message.saved_id, message.saved_offset
         if self.health != message.health:
             self.health = NodeHealth(message.health)
+        if self.indexes != message.indexes:
+            self.indexes = IndexState(message.indexes)
 
     def note_missed(self, primary: Peer) -> None:
         """Notes how far `primary` has got while this replica was FAIL."""

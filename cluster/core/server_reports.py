@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import TypeAlias
 
 from starling.cluster.core.data.saved_data import SavedData
-from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.gossip.health import IndexState, NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport, Position
 from starling.protocol.values import value
@@ -42,6 +42,7 @@ class ReplicationStatus:
     fsynced: Position | None = None
     awaits_acks: bool = False
     is_migrating_keys: bool = False
+    indexes: IndexState = IndexState.BUILT
 
 
 @value

@@ -52,6 +52,7 @@ class Steady:
             and message.view == self._members.view_hash
             and not message.accused
             and message.health == peer.health
+            and message.indexes == peer.indexes
             and message.priority == peer.priority
             and message.link_down == peer.link_down
         )

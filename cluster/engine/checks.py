@@ -483,11 +483,11 @@ def check_late_asking(server: Server, request: Request) -> Reply:
 def delete_dropped_documents(server: Server, request: Request) -> Reply:
     """Keeps a write from reviving a document that FT.DROPINDEX DD has yet to delete."""
     if (
-        server.search.deletions
+        server.queries.deletions
         and not request.session.database
         and (request.any("write") or request.any("may_replicate"))
     ):
-        for delete in server.search.deletions:
+        for delete in server.queries.deletions:
             delete(keys_of(request.entry, request.argv, request.queued))
     return PASS
 

@@ -59,7 +59,8 @@ class EngineCron:
             return
         try:
             self._retry_postponed()
-            if server.search.indexes or server.search.cursors.open:
+            if server.search.indexes or server.queries.cursors.open:
+                server.queries.tick()
                 server.search.tick()
             if server.tracking.is_used:
                 server.tracking.shrink(server.options.tracking_table_max_keys)

@@ -103,7 +103,7 @@ class Engine:
         self.tick = self._cron.tick
 
         server.runner = self
-        server.perform_evictions = self._eviction.run
+        server.perform_evictions, server.make_room = self._eviction.run, self._eviction.make_room
         server.tracking.served = executor.current_client
         server.tracking.awaits_reply = server.pubsub.awaits_reply = executor.awaits_reply
         server.tracking.deliver = server.pubsub.deliver

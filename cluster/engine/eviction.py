@@ -118,6 +118,14 @@ class Eviction:
         """Like run(), for the cron, which runs while no batch of requests is in memory."""
         self._server.is_oom = not self._run(between_requests=True)
 
+    def make_room(self) -> bool:
+        """Evicts for a job that adds memory without a write. Returns False if that should wait for more."""
+        server = self._server
+        if self._propagation.depth or server.scripting.is_suspended or not server.limits_memory():
+            return True
+        self.run_between_requests()
+        return not self.has_more
+
     def _run(self, between_requests: bool) -> bool:
         server = self._server
         memory, limit_bytes = server.memory, server.options.maxmemory

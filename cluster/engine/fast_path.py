@@ -23,7 +23,7 @@ class FastPath:
         self._core = core = server.core
         self._serving_slots = core.serving if core is not None else None
         self._replicated_slots = server.import_stage.replicated
-        self._deletions = server.search.deletions
+        self._deletions = server.queries.deletions
         self._inputs = core.inputs if core is not None else Count()
         self._inputs_when_serving = -1
         """The value of `Core.inputs` when the core was last seen not to be comparing data."""

@@ -40,6 +40,8 @@ cases all connected replicas count as in sync.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.migration_records import HANDED_OVER
@@ -106,7 +108,7 @@ class WriteAcks:
         self._server = server
         self._replication = server.replication
         self._core = server.core
-        server.buffers.write_ack_bytes = self._size_bytes
+        server.buffers.write_ack_bytes, server.queries.await_acks = self._size_bytes, self._await_acks
         self.is_on = False
         self.acknowledged = self.confirmed = -1
         self._written = self._start_offset = 0
@@ -223,6 +225,10 @@ class WriteAcks:
             if self._written > self.confirmed and not replication.offset_frozen:
                 replication.ask_for_acks()
         return self._written
+
+    def _await_acks(self) -> Callable[[], bool]:
+        offset = self._await_all_changes() if self.is_on and self._replication.primary is None else None
+        return lambda: offset is None or not self.is_on or self.confirmed >= offset
 
     def _lists_migrating_slot(self, spec: CommandSpec, argv: list[bytes]) -> bool:
         return self._core is not None and spec.name in KEY_LISTINGS and int(argv[2]) in self._core.migrating

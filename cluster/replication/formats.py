@@ -15,6 +15,7 @@ from typing import Final
 from starling.cluster.replication.primary import Replica
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.capabilities import DATA_FEATURES
+from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import versions
 from starling.protocol.rdb.packed import AMBIGUOUS_BYTES_MIN
 
@@ -35,7 +36,8 @@ class Formats:
     `field_expiry_offset` is the replication offset of the last write that set a hash field TTL, or 0.
     `feature_offsets` has the same for each of DATA_FEATURES that this process has written or replayed.
     `held_features` are those that keys may need, so that an upgrade without them costs no search for such
-    keys. `found_key` is the result of the last search.
+    keys. `found_key` is the result of the last search. `refused_features` are those of the value types for
+    which a write has been refused.
     """
 
     def __init__(self, options: ServerOptions) -> None:
@@ -43,7 +45,7 @@ class Formats:
         self.origin = versions.REDIS_7_0
         self.field_expiry_offset = 0
         self.feature_offsets: dict[int, int] = {}
-        self.held_features = 0
+        self.held_features = self.refused_features = 0
         self.found_key = b""
 
     @property
@@ -55,8 +57,8 @@ class Formats:
         """Notes where the data came from, given the version and auxiliary fields of a loaded RDB file."""
         # Redis 7.4 never writes this version. Another server's file does not say which features it needs.
         is_ours = version == versions.REDIS_7_0 and aux.get(b"redis-ver", b"").startswith(b"7.4.")
-        if FEATURES_FIELD in aux or not is_ours:
-            self.held_features = DATA_FEATURES
+        features = parse_integer(aux.get(FEATURES_FIELD, b"0")) if is_ours else None
+        self.held_features |= DATA_FEATURES if features is None else features & DATA_FEATURES
         if version >= versions.VALKEY_9:
             version = max(versions.VALKEY_9, versions.of_valkey(aux.get(b"valkey-ver", b"")))
         elif version > versions.REDIS_8_8:

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from starling.cluster.search.aggregation.cursors import Cursors
-from starling.cluster.search.reply_memory import ReplyMemory
+from starling.cluster.search.indexing.builds import Builds
+from starling.cluster.search.indexing.environment import Environment
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.cluster.store.observer import KeyObserver
 from starling.cluster.store.slot_tables import END_OF_TIME_MS
 from starling.cluster.store.table import Slot
@@ -22,17 +19,18 @@ if TYPE_CHECKING:
     from starling.cluster.search.schema import Schema
 
 
-@dataclass(frozen=True, slots=True)
-class Environment:
-    """What the indexes use of their node."""
+class Totals(NamedTuple):
+    """The figures of all indexes together."""
 
-    database: Keyspace
-    lazy_free: LazyFreeQueue
-    in_background: Callable[[Iterator[object]], None]
-    near_limit_bytes: Callable[[], int]
-    """Returns `maxmemory` while memory use is close to it, and otherwise 0."""
-    internal_error: Callable[[bytes], object]
-    maxmemory: Callable[[], int]
+    memory_bytes: int
+    documents: int
+    failures: int
+    """It includes those of dropped indexes, and so never falls."""
+    building: int
+    loading: int
+    """The builds of indexes that came with the node's data."""
+    build_percent: int
+    build_seconds: int
 
 
 class Catalog(KeyObserver):
@@ -42,23 +40,21 @@ class Catalog(KeyObserver):
         self._environment = environment
         self.indexes: dict[bytes, Index] = {}
         self.aliases: dict[bytes, Index] = {}
-        self.replies = ReplyMemory(environment.maxmemory)
-        self.cursors = Cursors(self.replies)
-        self.deletions: list[Callable[[list[bytes]], None]] = []
-        """For each FT.DROPINDEX DD under way, deletes those of some keys that it has yet to reach."""
-        self.postponed: list[Callable[[], None]] = []
-        """Each is called once, by the next tick or drop."""
         self._requests: dict[bytes, list[list[bytes]]] = {}
         self.stamp = NO_STAMP
         self._definitions: Definitions | None = None
-        self.visible_slots = -1, 0
-        """In a sharded cluster, a count of the core's inputs, and the slots that then had documents."""
         self._by_prefix: dict[int, dict[bytes, list[Index]]] = {}
-        """By the prefix's length first, so that a write does not pay for the indexes of other keys."""
+        """By the prefix's length first, so that a key does not pay for the indexes of other keys."""
+        self.builds = Builds(environment, self._by_prefix)
         self._active: dict[Index, None] = {}
         """The cron visits only these indexes, until `_idle_until_ms` or until memory gets short."""
         self._idle_until_ms = END_OF_TIME_MS
         self._bitmap_bytes: dict[Index, int] = {}
+        self._all_bitmap_bytes = 0
+        self._counts: dict[Index, tuple[int, int, int]] = {}
+        self._sums = 0, 0, 0
+        self._uncounted: dict[Index, None] = {}
+        """With these, totals() takes time only for the indexes that have changed since its last call."""
         self._is_working = self._was_near_limit = False
 
     def __bool__(self) -> bool:
@@ -68,7 +64,31 @@ class Catalog(KeyObserver):
         return self.indexes.get(name) or self.aliases.get(name)
 
     def memory_bytes(self) -> int:
-        return self.replies.row_bytes + sum(index.memory_bytes() for index in self.indexes.values())
+        return sum(index.memory_bytes() for index in self.indexes.values())
+
+    def native_bytes(self) -> int:
+        return self._all_bitmap_bytes + self._environment.query_memory.bitmap_bytes
+
+    def totals(self) -> Totals:
+        for index in self._uncounted | self._active:
+            self._count(index)
+        self._uncounted.clear()
+        builds, now_ms = self.builds.running.values(), self._environment.database.clock.monotonic_ms()
+        loading = sum(each.is_loading for each in builds)
+        seconds = max(((now_ms - each.began_ms) // 1000 for each in builds), default=0)
+        return Totals(*self._sums, len(builds), loading, self.builds.percent(), seconds)
+
+    def _count(self, index: Index) -> None:
+        old_bytes, old_documents, old_failures = self._counts.pop(index, (0, 0, 0))
+        size_bytes = documents = 0
+        if not index.is_dropped:
+            size_bytes, documents = index.memory_bytes(), index.documents()
+            self._counts[index] = size_bytes, documents, index.failures()
+        self._sums = (
+            self._sums[0] + size_bytes - old_bytes,
+            self._sums[1] + documents - old_documents,
+            self._sums[2] + index.failures() - old_failures,
+        )
 
     # Definitions
 
@@ -76,7 +96,7 @@ class Catalog(KeyObserver):
         """Adds an index with a new name. `args` are those that the schema was parsed from."""
         from starling.cluster.search.indexing.index import Index
 
-        index = self.indexes[schema.name] = Index(schema, self._environment, self._active)
+        index = self.indexes[schema.name] = Index(schema, self._environment, self._active, self.builds)
         self._definitions = None
         self._requests[schema.name] = [[b"FT.CREATE", schema.name, *args]]
         for prefix in dict.fromkeys(schema.prefixes):
@@ -85,7 +105,7 @@ class Catalog(KeyObserver):
         self._resume()
 
     def alter(self, schema: Schema, args: Sequence[bytes]) -> None:
-        self.indexes[schema.name].rebuild(schema)
+        self.indexes[schema.name].alter(schema)
         self._definitions = None
         # One FT.CREATE could not say the same: a field named "weight" would be an option of the one before.
         self._requests[schema.name].append([b"FT.ALTER", schema.name, *args])
@@ -116,9 +136,10 @@ class Catalog(KeyObserver):
             self._environment.database.observe(None)
         index.drop()
         del self._active[index]
-        self.native_bytes -= self._bitmap_bytes.pop(index, 0)
-        self.cursors.expire(self._environment.database.clock.monotonic_ms())
-        self._call_postponed()
+        self._uncounted.pop(index, None)
+        self._count(index)
+        self._all_bitmap_bytes -= self._bitmap_bytes.pop(index, 0)
+        self._environment.index_dropped()
 
     def clear(self) -> None:
         self.adopt(Definitions([]))
@@ -192,7 +213,7 @@ class Catalog(KeyObserver):
 
     def report_all(self) -> None:
         for index in self.indexes.values():
-            index.rebuild(index.schema)
+            index.rebuild()
 
     def _resume(self) -> None:
         """Starts the background job if there is work."""
@@ -202,29 +223,24 @@ class Catalog(KeyObserver):
 
     def tick(self) -> None:
         """The cron starts the indexing of dirty keys, so that no write has to set a timer."""
-        clock, is_near_limit = self._environment.database.clock, bool(self._environment.near_limit_bytes())
-        self.cursors.expire(clock.monotonic_ms())
+        clock, is_near_limit = self._environment.database.clock, self._environment.is_near_limit()
         if clock.now_ms >= self._idle_until_ms or (is_near_limit and not self._was_near_limit):
             self._active.update(dict.fromkeys(self.indexes.values()))
             self._idle_until_ms = END_OF_TIME_MS
         self._was_near_limit = is_near_limit
-        self._call_postponed()
+        self.builds.tick()
         self._resume()
         visited = list(self._active)
+        self._uncounted |= self._active
         self._active.clear()
         for index in visited:
             size_bytes = sum([each.bitmap_bytes() for each in index.contents.structures])
-            self.native_bytes += size_bytes - self._bitmap_bytes.get(index, 0)
+            self._all_bitmap_bytes += size_bytes - self._bitmap_bytes.get(index, 0)
             self._bitmap_bytes[index] = size_bytes
             if until_ms := index.idle_until_ms():
                 self._idle_until_ms = min(self._idle_until_ms, until_ms)
             else:
                 self._active[index] = None
-
-    def _call_postponed(self) -> None:
-        calls, self.postponed = self.postponed, []
-        for call in calls:
-            call()
 
     def _busy(self) -> list[Index]:
         return [index for index in self._active if index.has_work()]

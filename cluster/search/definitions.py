@@ -8,16 +8,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from starling.cluster.search.schema import Field, Schema, VectorOptions
-from starling.cluster.search.words import LANGUAGES, folded
+from starling.cluster.search.schema import INDEX_FLAGS, Field, Schema, VectorOptions
+from starling.cluster.search.words import LANGUAGES, lowered
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.cluster.store.json.path import parse_path
+from starling.protocol.search_definitions import VAMANA
 
 FIELDS_MAX = 1024
 TEXT_FIELDS_MAX = 128
 LIST_MAX = 65536
 """The most prefixes or stopwords."""
 DIMENSIONS_MAX = 32768
+_TRAINING_THRESHOLD_MIN = 1024
 
 _MISSING = "Expected an argument, but none provided"
 _UNCONVERTED = "Could not convert argument to expected type"
@@ -25,10 +27,9 @@ _OUT_OF_BOUNDS = "Value is outside acceptable bounds"
 _NUMBER = re.compile(rb"[-+]?(\d++\.?\d*+|\.\d++)([eE][-+]?\d++)?")
 
 _UNSUPPORTED = (
-    "FILTER", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS", "NOFIELDS",
-    "NOFREQS", "SKIPINITIALSCAN", "INDEXALL", "ASYNC",
+    "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "SKIPINITIALSCAN", "INDEXALL", "ASYNC",
 )  # fmt: skip
-_FIELD_OPTIONS = {
+FIELD_OPTIONS = {
     "TEXT": ("NOSTEM", "WEIGHT", "PHONETIC", "WITHSUFFIXTRIE", "INDEXEMPTY", "INDEXMISSING"),
     "TAG": ("SEPARATOR", "CASESENSITIVE", "WITHSUFFIXTRIE", "INDEXEMPTY", "INDEXMISSING"),
     "NUMERIC": ("INDEXMISSING",),
@@ -36,7 +37,7 @@ _FIELD_OPTIONS = {
     "VECTOR": ("INDEXMISSING",),
 }
 _VECTOR_OPTIONS = {
-    # The only algorithm that has it, its name in errors, and its attribute. Hints for allocation have none.
+    # The algorithms with it, if not all, its name in errors, and its attribute. Allocation hints have none.
     "TYPE": ("", "type", "element"),
     "DIM": ("", "dim", "dimensions"),
     "DISTANCE_METRIC": ("", "metric", "metric"),
@@ -45,11 +46,18 @@ _VECTOR_OPTIONS = {
     "M": ("HNSW", "m", "m"),
     "EF_CONSTRUCTION": ("HNSW", "efConstruction", "ef_construction"),
     "EF_RUNTIME": ("HNSW", "efRuntime", "ef_runtime"),
-    "EPSILON": ("HNSW", "epsilon", "epsilon"),
+    "EPSILON": (f"HNSW {VAMANA}", "epsilon", "epsilon"),
+    "GRAPH_MAX_DEGREE": (VAMANA, "GRAPH_MAX_DEGREE", "graph_max_degree"),
+    "CONSTRUCTION_WINDOW_SIZE": (VAMANA, "CONSTRUCTION_WINDOW_SIZE", "ef_construction"),
+    "SEARCH_WINDOW_SIZE": (VAMANA, "SEARCH_WINDOW_SIZE", "ef_runtime"),
+    "COMPRESSION": (VAMANA, "COMPRESSION", "compression"),
+    "TRAINING_THRESHOLD": (VAMANA, "TRAINING_THRESHOLD", "training_threshold"),
+    "REDUCE": (VAMANA, "REDUCE", "reduced_dimensions"),
 }
 _VECTOR_CHOICES = {
     "TYPE": ("FLOAT32", "FLOAT64", "FLOAT16", "BFLOAT16", "INT8", "UINT8"),
     "DISTANCE_METRIC": ("L2", "IP", "COSINE"),
+    "COMPRESSION": ("LVQ8", "LVQ4", "LVQ4X4", "LVQ4X8", "LEANVEC4X8", "LEANVEC8X8"),
 }
 
 
@@ -125,13 +133,22 @@ class _Arguments:
 def parse_schema(name: bytes, arguments: Sequence[bytes]) -> Schema:
     """Parses what follows the name in FT.CREATE."""
     args, schema = _Arguments(arguments), Schema(name, is_json=False, fields=())
+    expression = None
     while not args.keyword("SCHEMA"):
         if not args:
             raise CommandError("No schema found")
-        schema = _with_option(schema, args)
+        if args.keyword("FILTER"):
+            expression = args.take("FILTER")
+        else:
+            schema = _with_option(schema, args)
     if not args:
         raise CommandError("Fields arguments are missing")
-    return _with_fields(schema, args)
+    schema = _with_fields(schema, args)
+    if expression is None:
+        return schema
+    from starling.cluster.search.filters import compile_filter  # The tools rarely need its libraries.
+
+    return replace(schema, filter=compile_filter(expression, schema))
 
 
 def altered_schema(schema: Schema, arguments: Sequence[bytes], *, if_new: bool = False) -> Schema:
@@ -156,7 +173,7 @@ def _with_option(schema: Schema, args: _Arguments) -> Schema:
     if args.keyword("PREFIX"):
         return replace(schema, prefixes=args.counted("PREFIX") or (b"",))
     if args.keyword("STOPWORDS"):
-        return replace(schema, stopwords=frozenset(map(folded, args.counted("STOPWORDS"))))
+        return replace(schema, stopwords=frozenset(map(lowered, args.counted("STOPWORDS"))))
     if args.keyword("SCORE"):
         if not 0 <= (score := _number(args.take("SCORE"))) <= 1:
             raise CommandError("Invalid score")
@@ -166,8 +183,9 @@ def _with_option(schema: Schema, args: _Arguments) -> Schema:
         if (language := _shown(args.take("LANGUAGE").lower())) not in LANGUAGES:
             raise CommandError("Invalid language")
         return replace(schema, language=language)
-    if flag := args.keyword("NOHL", "MAXTEXTFIELDS"):
-        return replace(schema, flags=schema.flags | {flag})
+    if flag := args.keyword(*INDEX_FLAGS):
+        implied = ["NOHL"] if flag == "NOOFFSETS" else []
+        return replace(schema, flags=schema.flags | {flag, *implied})
     raise CommandError(f"Unknown argument `{_shown(args.take())}`")
 
 
@@ -200,11 +218,11 @@ def _field(identifier: bytes, name: bytes, args: _Arguments, is_json: bool) -> F
     if not args:
         raise CommandError(f"Field `{_shown(name)}` does not have a type")
     args.refuse("GEOSHAPE")
-    if not (kind := args.keyword(*_FIELD_OPTIONS)):
+    if not (kind := args.keyword(*FIELD_OPTIONS)):
         raise CommandError(f"Invalid field type for field `{_shown(name)}`")
     vector = _vector_options(args) if kind == "VECTOR" else None
     flags, weight, separator = set(), 1.0, b"," if kind == "TAG" and not is_json else b""
-    while option := args.keyword(*_FIELD_OPTIONS[kind]):
+    while option := args.keyword(*FIELD_OPTIONS[kind]):
         if option == "PHONETIC":
             raise CommandError("PHONETIC is not supported")
         if option == "WEIGHT":
@@ -228,15 +246,14 @@ def _field(identifier: bytes, name: bytes, args: _Arguments, is_json: bool) -> F
 
 
 def _vector_options(args: _Arguments) -> VectorOptions:
-    args.refuse("SVS-VAMANA")
-    algorithm = args.choice("vector similarity algorithm", ("FLAT", "HNSW"))
+    algorithm = args.choice("vector similarity algorithm", ("FLAT", "HNSW", VAMANA))
     count = args.integer("vector similarity number of parameters")
     if count % 2:
         raise CommandError(
             f"Bad number of arguments for vector similarity index: got {count} but expected even number as "
             "algorithm parameters (should be submitted as named arguments)"
         )
-    known = [option for option, (only, _, _) in _VECTOR_OPTIONS.items() if only in ("", algorithm)]
+    known = [option for option, (only, _, _) in _VECTOR_OPTIONS.items() if not only or algorithm in only]
     values: dict[str, Any] = {}
     for done in range(0, count, 2):
         if not args:
@@ -258,4 +275,20 @@ def _vector_options(args: _Arguments) -> VectorOptions:
             raise CommandError(f"Missing mandatory parameter: {lack}")
     if values["dimensions"] > DIMENSIONS_MAX:
         raise CommandError(f"DIM is limited to {DIMENSIONS_MAX}")
-    return VectorOptions(algorithm, **values)
+    options = VectorOptions(algorithm, **values)
+    if algorithm == VAMANA:
+        _check_vamana(options)
+    return options
+
+
+def _check_vamana(options: VectorOptions) -> None:
+    if options.element not in ("FLOAT32", "FLOAT16"):
+        raise CommandError("Not supported data type is given. Expected: FLOAT16, FLOAT32")
+    if 0 < options.training_threshold < _TRAINING_THRESHOLD_MIN:
+        raise CommandError(
+            f"Invalid TRAINING_THRESHOLD: cannot be lower than DEFAULT_BLOCK_SIZE ({_TRAINING_THRESHOLD_MIN})"
+        )
+    if options.training_threshold and not options.compression:
+        raise CommandError("TRAINING_THRESHOLD is irrelevant when compression was not requested")
+    if options.reduced_dimensions and not options.compression.startswith("LEANVEC"):
+        raise CommandError("REDUCE is irrelevant when compression is not of type LeanVec")

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from starling.cluster.search.collecting.pages import DAMAGED
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.keyslot import SLOTS
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
@@ -70,6 +69,7 @@ def _counts(index: Index) -> dict[bytes, int]:
     sizes = [(field.kind, contents.fields[field.name].memory_bytes()) for field in index.schema.fields]
     word_bytes = 0 if text is None else text.vocabulary.memory_bytes()
     corpus_bytes = 0 if text is None else text.corpus.memory_bytes()
+    done, total = index.progress()
     return {
         b"ids": len(contents.keys),
         b"live_ids": len(contents.live),
@@ -85,8 +85,9 @@ def _counts(index: Index) -> dict[bytes, int]:
         b"total_bytes": index.memory_bytes(),
         b"indexing_ns": index.indexing_ns,
         b"builds": int(index.is_building()),
-        b"scanned_slots": int(index.progress() * SLOTS),
-        b"slots": SLOTS,
+        # Release 1.3 divides these two by name. An index without documents is complete too.
+        b"scanned_slots": done if index.is_building() else done or 1,
+        b"slots": total or 1,
         b"uses": index.uses,
         b"deletions": len(index.deletions),
         b"sweeps": index.sweeps.count,

@@ -1,3 +1,5 @@
-cpdef folded(word)
+cpdef bytes lowered(bytes text)
+cpdef bytes folded(bytes text)
+cpdef bytes folded_words(bytes text, bint is_turkish)
 cpdef piece_end(text, start)
-cpdef list words_of(piece)
+cpdef list words_of(piece, bint is_turkish=*)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from starling.cluster.store.values.signals import handle_signals
+
 DEFAULT_STOPWORDS = frozenset((
     b"a", b"an", b"and", b"are", b"as", b"at", b"be", b"but", b"by", b"for", b"if", b"in", b"into", b"is",
     b"it", b"no", b"not", b"of", b"on", b"or", b"such", b"that", b"the", b"their", b"then", b"there",
@@ -17,25 +19,60 @@ LANGUAGES = frozenset((
 ))  # fmt: skip
 """Those of Redis, except for Chinese, which needs a dictionary to find the words."""
 
-_SEPARATORS = b"\t !\"#$%&'()*+,-./:;<=>?@[]^`{|}~"
+SEPARATORS = b"\t !\"#$%&'()*+,-./:;<=>?@[]^`{|}~"
 _CONTROLS = bytes([*range(9), *range(10, 32), 127])
 """As in Redis, these are dropped, so a line break alone does not separate words."""
 
-_TO_SPACES = bytes.maketrans(_SEPARATORS, b" " * len(_SEPARATORS))
-_SEPARATOR = re.compile(rb"(?<!\\)[%b]" % re.escape(_SEPARATORS))
+_TO_SPACES = bytes.maketrans(SEPARATORS, b" " * len(SEPARATORS))
+_SEPARATOR = re.compile(rb"(?<!\\)[%b]" % re.escape(SEPARATORS))
+
+_DOTLESS_I = "\u0131".encode()
+_GREEK = re.compile(rb"[\xce\xcf]")
+_UNACCENTED = str.maketrans("άέήίόύώΐΰΆΈΉΊΌΎΏ", "αεηιουωϊϋαεηιουω")
 
 _PIECE_BYTES = 1 << 16
 _MAX_DECODED_BYTES = 1 << 20
 """A longer word is folded as ASCII, because no signal handler can interrupt the conversion."""
 
 
-def folded(word: bytes) -> bytes:
-    """Returns the lower case of UTF-8 text. Invalid bytes stay as they are."""
-    if word.isascii() or len(word) > _MAX_DECODED_BYTES:
-        return word.lower()
+def lowered(text: bytes) -> bytes:
+    """Returns the lower case of UTF-8 text, to show or sort it. Invalid bytes stay as they are."""
+    if len(text) > _MAX_DECODED_BYTES:
+        pieces = range(0, len(text), _MAX_DECODED_BYTES)
+        return b"".join([_lower(text[start : start + _MAX_DECODED_BYTES]) for start in pieces])
+    if text.isascii():
+        return text.lower()
     # lower() gives a sigma another form at the end of a word, which would keep a prefix from matching.
-    lower = word.decode("utf-8", "surrogateescape").replace("\u03a3", "\u03c3").lower()
+    lower = text.decode("utf-8", "surrogateescape").replace("\u03a3", "\u03c3").lower()
     return lower.encode("utf-8", "surrogateescape")
+
+
+def folded(text: bytes) -> bytes:
+    """Applies Unicode's case folding, by which tags match. A dotted capital I becomes a plain i."""
+    if len(text) > _MAX_DECODED_BYTES or text.isascii():
+        return lowered(text)
+    folded_text = text.decode("utf-8", "surrogateescape").casefold().replace("i\u0307", "i")
+    return folded_text.encode("utf-8", "surrogateescape")
+
+
+def folded_words(text: bytes, is_turkish: bool) -> bytes:
+    """Like folded(), but a word also matches its spelling in capitals. Greek drops its accents there, and
+    only the language says which letter a capital I stands for.
+    """
+    if is_turkish and len(text) <= _MAX_DECODED_BYTES:
+        return folded(text.replace(b"I\xcc\x87", b"i").replace(b"I", _DOTLESS_I))
+    if len(text) > _MAX_DECODED_BYTES or text.isascii():
+        return lowered(text)
+    if _GREEK.search(text):
+        text = (
+            text.decode("utf-8", "surrogateescape").translate(_UNACCENTED).encode("utf-8", "surrogateescape")
+        )
+    return folded(text).replace(_DOTLESS_I, b"i")
+
+
+def _lower(piece: bytes) -> bytes:
+    handle_signals()
+    return piece.lower()
 
 
 def piece_end(text: bytes, start: int) -> int:
@@ -48,11 +85,13 @@ def piece_end(text: bytes, start: int) -> int:
     return separator.end() if separator else start + _MAX_DECODED_BYTES
 
 
-def words_of(piece: bytes) -> list[bytes]:
+def words_of(piece: bytes, is_turkish: bool = False) -> list[bytes]:
     """Returns the folded words. A backslash makes the next character part of a word."""
     if piece.find(b"\\") < 0:
-        return folded(piece.translate(_TO_SPACES, _CONTROLS)).split()
+        return folded_words(piece.translate(_TO_SPACES, _CONTROLS), is_turkish).split()
     # Meanwhile, byte 0 stands for an escaped backslash, and byte 1 for a separator.
-    marked = folded(piece).replace(b"\0", b"\2").replace(b"\1", b"\2").replace(b"\\\\", b"\0")
+    marked = (
+        folded_words(piece, is_turkish).replace(b"\0", b"\2").replace(b"\1", b"\2").replace(b"\\\\", b"\0")
+    )
     marked = _SEPARATOR.sub(b"\1", marked).translate(None, b"\\\t" + _CONTROLS[2:])
     return list(filter(None, marked.replace(b"\0", b"\\").split(b"\1")))

@@ -9,7 +9,6 @@ from typing import Final
 
 from starling.cluster.server.features import record_feature
 from starling.cluster.server.server import Server
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 from starling.protocol.search_definitions import DEFINE, Definitions
 
@@ -38,8 +37,9 @@ def stamp_change(server: Server, change_id: bytes) -> list[bytes]:
 
 def _to_propagate(server: Server) -> list[bytes]:
     """It counts no change, or a restarted primary would no longer yield to a replica with more data."""
-    record_feature(server, Capability.SEARCH.value)
-    return [DEFINE, server.search.definitions().encoded]
+    definitions = server.search.definitions()
+    record_feature(server, definitions.capability.value)
+    return [DEFINE, definitions.encoded]
 
 
 def drop_after_flush(server: Server) -> None:
@@ -85,8 +85,8 @@ def consider_offer(server: Server, encoded: bytes) -> Reply:
 
 
 def adopt(server: Server, offered: Definitions) -> Reply:
-    if any(each.lacking & Capability.SEARCH for each in server.primary_side.replicas):
-        return ErrorReply(b"ERR A replica runs a release without Search. Upgrade or remove it")
+    if any(each.lacking & offered.capability for each in server.primary_side.replicas):
+        return ErrorReply(b"ERR A replica's older release cannot keep the indexes. Upgrade or remove it")
     if dropped := server.search.indexes.keys() - offered.indexes.keys():
         server.host.log("notice", f"Dropping {len(dropped)} search indexes that the cluster no longer has")
     try:

@@ -205,7 +205,7 @@ class MemoryAccounting:
             large = counted.large_bytes - self._start.large_bytes - lua
             observer = self._databases[0].ledger if self._databases else None
             if isinstance(observer, KeyObserver) and not counted.includes_native_libraries:
-                large += observer.native_bytes
+                large += observer.native_bytes()
         else:
             large = self._add_up_large_bytes() + tables
         large -= min(tables, UNCOUNTED_TABLES_BYTES_MAX)

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from starling.cluster.search.budget import Budget
+
 LASTING_OBSTACLES: Final = (b"ERR ", b"NOPERM ", b"DENIED ")
 """These need an operator, unless a change is just spreading. So a request waits only BRIEF_WAIT_MS."""
 BRIEF_WAIT_MS: Final = 1000
@@ -29,3 +31,5 @@ class NodeCalls(NamedTuple):
 
     calls: Sequence[NodeCall]
     limit_ms: int
+    budget: Budget | None = None
+    """Counts the replies from the end of the calls, while they wait for their request's next step."""

@@ -14,7 +14,8 @@ from starling.cluster.replication.backlog import BLOCK_OVERHEAD_SHARE
 from starling.cluster.replication.primary_side import PrimarySide
 from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
-from starling.cluster.search.catalog import Catalog, Environment
+from starling.cluster.search.catalog import Catalog
+from starling.cluster.search.indexing.environment import Environment
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.buffers import Buffers, allowance_bytes, with_slack
 from starling.cluster.server.cluster_events import ClusterEvents
@@ -25,6 +26,7 @@ from starling.cluster.server.maintenance import MaintenanceNotifications
 from starling.cluster.server.memory_accounting import MemoryAccounting
 from starling.cluster.server.migration.slot_state import ReplicatedSlotState
 from starling.cluster.server.publications import Publications
+from starling.cluster.server.queries import Queries
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
 from starling.cluster.server.shared.interface import Sharing
@@ -48,7 +50,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import configure_lfu_counting
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import LazyFreeQueue
-from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.gossip.health import IndexState, NodeHealth
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
@@ -159,7 +161,7 @@ class Server:
       COMMAND and COMMAND DOCS.
     - `near_limit` is true while memory use is close to `maxmemory`. A write must then first call
       `perform_evictions`, which returns False if it cannot free enough memory. `is_oom` keeps that outcome
-      for scripts, because nothing may be evicted inside a request.
+      for scripts, because nothing may be evicted inside a request. A job that adds memory calls `make_room`.
     - `lacks_shared_state` is true while this node may have missed a change of the shared users or settings.
     - `pauses` has, by reason, whether a client pause includes reads, and when it ends.
     - `lacks_in_sync_replicas` is true while fewer replicas are in sync than `cluster-write-acks` requires. If
@@ -194,6 +196,7 @@ class Server:
         "lacks_shared_state",
         "lazy_free",
         "maintenance",
+        "make_room",
         "memory",
         "min_replicas",
         "monitors",
@@ -205,6 +208,7 @@ class Server:
         "primary_side",
         "publications",
         "pubsub",
+        "queries",
         "random",
         "replica_side",
         "replication",
@@ -286,6 +290,7 @@ class Server:
             lambda: self.buffer_bytes() + self.search.memory_bytes(),
         )
         self.perform_evictions: Callable[[], bool]
+        self.make_room: Callable[[], bool]
         self.slow_threshold_usec = self.min_replicas = self.tracked_keys_max = 0
         self._init_conditions()
 
@@ -294,15 +299,29 @@ class Server:
         self.lazy_free = LazyFreeQueue(in_background)
         for each in self.databases:
             each.lazy_free = self.lazy_free
+        self.queries = Queries(lambda: self.options.maxmemory, self.clock.monotonic_ms)
         self.search = Catalog(
             Environment(
-                self.databases[0],
-                self.lazy_free,
-                in_background,
-                lambda: self.options.maxmemory if self.near_limit else 0,
-                self.internal_error,
-                lambda: self.options.maxmemory,
+                database=self.databases[0],
+                lazy_free=self.lazy_free,
+                in_background=in_background,
+                is_near_limit=lambda: self.near_limit,
+                internal_error=self.internal_error,
+                query_memory=self.queries.memory,
+                index_dropped=self.queries.tick,
+                is_receiving_data=lambda: self.is_loading or self.replication.is_stale,
+                make_room=lambda: self.make_room(),  # The engine sets it later.
+                awaits_evictions=self._awaits_evictions,
             )
+        )
+
+    def _awaits_evictions(self) -> bool:
+        """A replica builds faster than a primary that also evicts, and would exceed `maxmemory` by far."""
+        options, primary = self.options, None if self.core is None else self.core.members.my_primary()
+        if primary is None or primary.failing or primary.indexes is IndexState.BUILT:
+            return False
+        return (
+            options.maxmemory_policy != "noeviction" and 0 < options.maxmemory < self.memory.limited_bytes()
         )
 
     def _init_conditions(self) -> None:
@@ -568,10 +587,10 @@ class Server:
         """
         buffers = self.buffers
         requests, output = buffers.client_bytes()
-        output += self.search.replies.size_bytes
         queued = self.bus_bytes() + buffers.write_ack_bytes() + buffers.tunnel_bytes()
         queued += min(output + self.tracking.size_bytes(), allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + requests
+        queued += with_slack(self.queries.memory.size_bytes, self.options.maxmemory)
         stream = self.primary_side.surplus_bytes() + self.replica_side.sync_buffer_bytes
         return stream + stream // BLOCK_OVERHEAD_SHARE + queued + self.aof_buffer.memory_bytes()
 
@@ -589,7 +608,7 @@ class Server:
             + self.aof_buffer.memory_bytes()
             + sum([each() for each in self.primary_side.migration_buffers])
             + self.bus_bytes()
-            + self.search.replies.size_bytes
+            + self.queries.memory.size_bytes
             + self.buffers.write_ack_bytes()
         )
         for session in self.sessions.values():

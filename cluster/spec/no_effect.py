@@ -70,6 +70,7 @@ DEFAULT_ONLY: Final = {
     "hash-seed": "A SCAN cursor is valid only on the node that returned it, and would skip keys on another.",
     "import-mode": "Keys would expire during the import.",
     "rdma-port": "Clients could not connect over RDMA.",
+    "search-on-timeout": "A query that times out would return an error instead of partial results.",
     "tls-auth-clients-user": "A client would run as the default user, not as the one in its certificate.",
 }
 """Maps each directive that is refused at any value but its default to the harm of ignoring that value."""

@@ -25,6 +25,7 @@ from starling.cluster.spec.option_kinds import (
     SecretFile,
     quote,
 )
+from starling.cluster.spec.search_directives import SearchDirectives
 from starling.cluster.spec.seeds import BUS_PORT_OFFSET as BUS_PORT_OFFSET
 
 __all__ = ["ChangeRefused", "OptionError", "ServerOptions", "UnknownOption"]
@@ -45,7 +46,8 @@ class ChangeRefused(Exception):
 
 DIRECTIVES: dict[str, Option[Any]] = {
     option.name: option
-    for option in (*vars(Directives).values(), *vars(NewerDirectives).values())
+    for declarations in (Directives, SearchDirectives, NewerDirectives)
+    for option in vars(declarations).values()
     if isinstance(option, Option)
 }
 """Every directive by its canonical name."""
@@ -79,7 +81,7 @@ def _supported(option: Option[Any], value: Any) -> Any:
     return value
 
 
-class ServerOptions(Directives):
+class ServerOptions(Directives, SearchDirectives):
     """The configuration of one node, initialised to the defaults."""
 
     def __init__(self) -> None:

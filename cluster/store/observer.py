@@ -13,8 +13,10 @@ class KeyObserver:
     """
 
     sizes: Ledger | None = None
-    native_bytes = 0
-    """What its libraries take from malloc, which the compiled build does not measure."""
+
+    def native_bytes(self) -> int:
+        """Returns what its libraries take from malloc, which the compiled build does not measure."""
+        raise NotImplementedError
 
     def report(self, slots: list[Slot], key: bytes) -> None:
         """Notes that a key or its TTL may be about to change.

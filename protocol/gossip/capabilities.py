@@ -93,9 +93,31 @@ class Capability(IntFlag):
     SEARCH = 1 << 22
     """The node stores the definitions of search indexes and applies the FT commands."""
 
+    INDEX_OPTIONS = 1 << 23
+    """The node accepts NOOFFSETS, NOFREQS and NOFIELDS in the definition of a search index."""
+
+    FILTER_AND_VAMANA = 1 << 24
+    """The node accepts FILTER and SVS-VAMANA in the definition of a search index."""
+
+    BLOOM = 1 << 25
+    """The node stores Bloom filters and applies the BF commands."""
+
+    SUGGESTIONS = 1 << 26
+    """The node stores suggestion dictionaries and applies FT.SUGADD and FT.SUGDEL."""
+
+    SCORE_STATISTICS = 1 << 27
+    """The node reports its word frequencies for a query, and scores with those of all shards."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))
 """All optional cluster bus features defined here. A node of this release advertises every one."""
-DATA_FEATURES: Final = (Capability.JSON | Capability.SEARCH).value
+DATA_FEATURES: Final = (
+    Capability.JSON
+    | Capability.SEARCH
+    | Capability.INDEX_OPTIONS
+    | Capability.FILTER_AND_VAMANA
+    | Capability.BLOOM
+    | Capability.SUGGESTIONS
+).value
 """The capabilities without which a node cannot hold some data. See cluster/server/features.py."""

@@ -219,7 +219,7 @@ _BY_VOTER = {"voters_version": VERSION}
 _LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 _SAVED = {"saved_id": OPTIONAL_ID, "saved_offset": U64}
-_HEALTH = {"health": U8, "priority": U32, "link_down": FLAG, **_SAVED}
+_HEALTH = {"health": U8, "priority": U32, "link_down": FLAG, **_SAVED, "indexes": U8}
 
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
 # unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.

@@ -34,3 +34,24 @@ class NodeHealth(IntEnum):
     @property
     def label(self) -> str:
         return self.name.lower().replace("_", "-")
+
+
+class IndexState(IntEnum):
+    """How far a node is from answering every search at once. The values are sent on the bus.
+
+    Readiness, hand-overs, the autopilot and the tools all ask this. No election waits for it.
+    """
+
+    BUILT = 0
+    BUILDING = 1
+    """The node builds an index after FT.CREATE or FT.ALTER, as its whole shard does."""
+    LOADING = 2
+    """The node builds indexes that came with its data, at a restart or a sync."""
+
+    @classmethod
+    def _missing_(cls, _value: object) -> IndexState:
+        return cls.LOADING
+
+    def is_behind(self, primary: IndexState) -> bool:
+        """Whether a planned hand-over to this replica could stop searches that its primary answers."""
+        return self > primary or self is IndexState.LOADING

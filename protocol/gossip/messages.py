@@ -386,8 +386,8 @@ class Probe(Message):
     incarnation (a counter that only the receiver raises) at the time of marking. The receiver clears the mark
     by announcing a higher incarnation.
 
-    `health` is the sender's NodeHealth. In an unsharded cluster, `priority` is its replica-priority, and
-    `link_down` says that it is a replica without a working link to its primary.
+    `health` is the sender's NodeHealth, and `indexes` its IndexState. In an unsharded cluster, `priority` is
+    its replica-priority, and `link_down` says that it is a replica without a working link to its primary.
 
     A node that fsyncs every write adds the replication position of its files as `saved_id` and
     `saved_offset`. An older copy of those files can then be recognized.
@@ -403,6 +403,7 @@ class Probe(Message):
     link_down: bool = False
     saved_id: str = ""
     saved_offset: int = 0
+    indexes: int = 0
 
 
 @value
@@ -431,6 +432,7 @@ class Ack(Message):
     link_down: bool = False
     saved_id: str = ""
     saved_offset: int = 0
+    indexes: int = 0
 
 
 @value

@@ -17,7 +17,8 @@ from zlib import crc32
 
 import pytest
 
-from starling.cluster.search.ranking import scoring
+from starling.cluster.search.query.options import SCORERS
+from starling.cluster.search.ranking import scorers
 from tests.parity.drive import COMMANDS_WANTED, FIRST_SEED
 from tests.support.frames import parse_reply
 from tests.support.local import Local
@@ -38,7 +39,7 @@ JOINERS = [" "] * 8 + [", ", "-", ".", "\t", " the ", " \n", "'", "\\ ", "\\\\ "
 
 @pytest.fixture(autouse=True)
 def _length_share_of_the_module(monkeypatch):
-    monkeypatch.setattr(scoring, "LENGTH_SHARE", 0.5)
+    monkeypatch.setattr(scorers, "LENGTH_SHARE", 0.5)
 
 
 class Requests(Random):
@@ -79,7 +80,7 @@ class Requests(Random):
         )  # fmt: skip
         unscored = (pattern, f"@{field}:{pattern}", f"{pattern} {a}", f"({a}|{b}) {c}", f"{a} @n:[5 20]")
         query = self.choice(stemmed + verbatim + unscored)
-        scorer = "DOCSCORE" if query in unscored else self.choice(scoring.SCORERS[:5])
+        scorer = "DOCSCORE" if query in unscored else self.choice(SCORERS[:5])
         options = f"NOCONTENT WITHSCORES LIMIT 0 50 DIALECT 2 {'VERBATIM' * (query in verbatim)}"
         return ["FT.SEARCH", "i", query, "SCORER", scorer, *options.split()]
 

@@ -334,6 +334,8 @@ class Run:
                 self._expect_equal("replica", host, described(self._source(host)), described(host))
         if self._is_streaming() and _is_comparable(self._owner()) and not self._export._lag_bytes():
             target, original = self._target(), described(self._owner())
+            # A change of the indexes meanwhile reaches the target with the next offer, or after the last key.
+            original = {name: each for name, each in original.items() if name[0] != "search"}
             if any(task.is_running for task in target.node.cluster.migrations.tasks()):
                 self._expect_equal("migration target", target, original, _imported(target, original, now_ms))
 
@@ -394,9 +396,11 @@ def _is_comparable(host: SimHost) -> bool:
 
 
 def _imported(target: SimHost, original: dict, now_ms: int) -> dict:
-    """Returns the contents of a migration's target, without the libraries that it keeps as its own."""
+    """Returns the contents of a migration's target, without indexes and the libraries that are its own."""
     found = contents(target.node.server, now_ms)
-    return {name: each for name, each in found.items() if name[0] != LIBRARY or name in original}
+    return {
+        name: each for name, each in found.items() if name[0] not in (LIBRARY, "search") or name in original
+    }
 
 
 def _allocated(node: ServerNode, *, force: bool = False) -> Allocated:

@@ -2,7 +2,7 @@
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.simulated import Cluster
+from tests.cluster.node.simulated import Cluster, is_error, standalone
 
 CREATE = "FT.CREATE", "idx", "PREFIX", "1", "doc:", "SCHEMA", "tag", "TAG", "n", "NUMERIC"
 TAGGED_SLOT = key_slot(b"b")
@@ -47,3 +47,35 @@ class Shards(Cluster):
 
 def names(host):
     return sorted(host.node.server.search.indexes)
+
+
+def encoded(argv):
+    return [each if type(each) is bytes else str(each) for each in argv]
+
+
+class Both:
+    """Three shards and a single node, which get the same requests."""
+
+    def __init__(self, protocol):
+        self.shards, self.single = Shards(), standalone(1)[0]
+        self.clients = [each.client(each.hosts[0].host) for each in (self.shards, self.single)]
+        self.received = [self.record(client) for client in self.clients]
+        for client in self.clients:
+            client.call("HELLO", protocol)
+
+    @staticmethod
+    def record(client):
+        out, received = bytearray(), client.received
+        client.received = lambda data: (out.extend(data), received(data))
+        return out
+
+    def write(self, *argv):
+        if not is_error(self.single.hosts[0].call(*encoded(argv)), b""):
+            self.shards.ask(*encoded(argv))
+
+    def compare(self, *argv):
+        for client, out in zip(self.clients, self.received, strict=True):
+            out.clear()
+            client.call(*encoded(argv))
+        first, second = (each.partition(b"+execution_time")[0] for each in self.received)
+        assert first == second != b"", argv

@@ -10,11 +10,10 @@ from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.scripting.library_changes import plan_delete, plan_load
 from starling.cluster.commands.server.acl import plan_deluser, plan_setuser
 from starling.cluster.commands.server.config import plan_set, plan_unset
-from starling.cluster.commands.sharing import NESTED, await_agreement, share
+from starling.cluster.commands.sharing import NESTED, await_agreement, require_command, share
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.data.shared_io import NOT_SHARED
-from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.entries import DEFAULT_USER, KIND_NAMES, REQUIREPASS, shared_entries
 from starling.cluster.server.shared.files import FileReport
@@ -58,25 +57,13 @@ def cluster_shared(ctx: Context, *args: bytes) -> Reply:
             return _list(ctx, core, [Kind[kind.decode()]])
         case [family, action, _] if (family, action) in _CHANGES:
             name, make_plan = _CHANGES[family, action]
-            _require(ctx, name)
+            require_command(ctx, name, "CLUSTER SHARED")
             if reason := core.shared.why_unavailable:
                 raise CommandError(reason)
             if ctx.server.runner.is_nested():
                 raise CommandError(NESTED)
             return share(ctx, make_plan(ctx, args[2:]))
     raise wrong_subcommand(ctx)
-
-
-def _require(ctx: Context, name: str) -> None:
-    """Raises CommandError unless the client could run the command `name` itself."""
-    argv = name.encode().split(b"|")
-    spec = ctx.server.runner.lookup(argv)
-    if spec is None or spec.name != name:
-        raise CommandError(
-            f"ERR The '{name}' command is renamed or disabled, so CLUSTER SHARED refuses it too"
-        )
-    if error := denied(ctx.server, ctx.session, spec, argv):
-        raise CommandError(bytes(error))
 
 
 def _status(ctx: Context, core: Core) -> Reply:
@@ -100,7 +87,7 @@ def _status(ctx: Context, core: Core) -> Reply:
 
 def _files(ctx: Context) -> Reply:
     """This needs no cluster mode, since `starling config diff` also takes a plain server."""
-    _require(ctx, "config|get")
+    require_command(ctx, "config|get", "CLUSTER SHARED")
     server, user = ctx.server, ctx.session.restricted_user
     if server.runner.is_nested():
         raise CommandError("ERR CLUSTER SHARED FILES waits for the disk, which a transaction cannot do")
@@ -141,7 +128,7 @@ def _files(ctx: Context) -> Reply:
 
 def _list(ctx: Context, core: Core, kinds: list[Kind]) -> Reply:
     for each in kinds:
-        _require(ctx, _READERS[each])
+        require_command(ctx, _READERS[each], "CLUSTER SHARED")
     return [
         {b"kind": KIND_NAMES[kind].encode(), b"name": name, b"value": entry.value, b"version": entry.version}
         for (kind, name), entry in sorted(shared_entries(core.shared.content).items())

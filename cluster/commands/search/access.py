@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
-from starling.cluster.commands.search.slices import run_steps
+from starling.cluster.commands.search.slices import POSTPONE, Calls, run_steps
+from starling.cluster.search.steps import FieldNotBuilt
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
 from starling.cluster.server.features import record_feature, use_feature
 from starling.cluster.session.acl.selector import ANY, READ
+from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import Reply
+from starling.protocol.search_definitions import capability_for
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
@@ -22,15 +25,7 @@ if TYPE_CHECKING:
     from starling.cluster.search.schema import Schema
     from starling.cluster.search.steps import Steps
 
-__all__ = [
-    "before_change",
-    "check_access",
-    "find_index",
-    "may_access",
-    "run_query",
-    "run_steps",
-    "search_command",
-]
+_T = TypeVar("_T")
 
 NO_PERMISSION: Final = "NOPERM User does not have the required permissions to query the index"
 DROPPED: Final = "ERR The index was dropped or replaced while the query ran"
@@ -75,37 +70,76 @@ def before_change(ctx: Context, schema: Schema, *, drops: bool = False, deletes:
     if drops:  # An older node must not prevent this, since it is not synced until the last index is gone.
         record_feature(ctx.server, Capability.SEARCH.value)
     else:
-        use_feature(ctx, Capability.SEARCH.value)
+        use_feature(ctx, capability_for(schema.options()).value)
 
 
 def run_query(
     ctx: Context, index: Index, work: Callable[[Snapshot], Steps[Reply]], timeout_ms: int | None
 ) -> Reply:
     """Runs `work` on a snapshot that has every earlier write. See run_steps() for the rest."""
-    unheld: list[Snapshot] = []
-
-    def hold() -> None:
-        if unheld:
-            unheld.pop().hold()
-
-    return run_steps(ctx, _query(index, work, unheld), timeout_ms, hold)
+    reader = IndexReader(ctx, index)
+    return run_steps(ctx, reader.run(work), timeout_ms, reader.hold)
 
 
-def _query(index: Index, work: Callable[[Snapshot], Steps[Reply]], unheld: list[Snapshot]) -> Steps[Reply]:
-    for _ in index.catch_up():
+def catch_up(ctx: Context, index: Index, *, new_fields: bool = False) -> Steps[None]:
+    """Like Index.catch_up(), but a transaction or script gets an error instead of a long wait for a build."""
+    blocks_others = ctx.server.runner.is_nested() and ctx.session.kind is not Kind.PRIMARY
+    stopwatch_ns = ctx.clock.stopwatch_ns
+    last_ns = stopwatch_ns() if blocks_others else 0
+    for _ in index.catch_up(new_fields=new_fields):
+        if blocks_others and index.awaits_build(new_fields=new_fields):
+            began_ns, last_ns = last_ns, stopwatch_ns()
+            ctx.server.search.builds.count_blocking(index, last_ns - began_ns)
         yield
         if index.is_dropped:
             raise CommandError(DROPPED)
-    snapshot = index.snapshot()
-    unheld.append(snapshot)
-    try:
-        steps = work(snapshot)
+
+
+class IndexReader:
+    """Runs work on snapshots of an index. Its hold() must be called before other clients may run."""
+
+    __slots__ = ("_ctx", "_is_admitted", "_unheld", "index")
+
+    def __init__(self, ctx: Context, index: Index) -> None:
+        self._ctx, self.index, self._is_admitted = ctx, index, False
+        self._unheld: tuple[Snapshot, Steps[object]] | None = None
+
+    def hold(self) -> None:
+        """If the account is full, it drops the work, which starts again in its turn."""
+        if self._unheld is not None:
+            (snapshot, steps), self._unheld, queries = self._unheld, None, self._ctx.server.queries
+            if self._is_admitted or not (queries.waiting or queries.memory.is_full()):
+                snapshot.hold()
+            else:
+                queries.waiting[self] = None
+                steps.close()
+                snapshot.release()
+
+    def run(self, work: Callable[[Snapshot], Steps[_T]]) -> Calls[_T]:
+        new_fields, queries = False, self._ctx.server.queries
         while True:
-            next(steps)
-            yield
-            snapshot.check()
-    except StopIteration as end:
-        reply: Reply = end.value
-        return reply
-    finally:
-        snapshot.release()
+            if not self.index.is_current():
+                yield from catch_up(self._ctx, self.index, new_fields=new_fields)
+            snapshot = self.index.snapshot()
+            try:
+                self._unheld = snapshot, (steps := work(snapshot))
+                while self not in queries.waiting:
+                    if snapshot.budget.must_wait():
+                        yield POSTPONE
+                    else:
+                        next(steps)
+                        yield None
+                    snapshot.check()
+                while next(iter(queries.waiting)) is not self or queries.memory.is_full():
+                    yield POSTPONE
+                self._is_admitted = True
+                queries.resume()
+            except StopIteration as end:
+                result: _T = end.value
+                return result
+            except FieldNotBuilt:
+                new_fields = True
+            finally:
+                self._unheld = None
+                queries.waiting.pop(self, None)
+                snapshot.release()

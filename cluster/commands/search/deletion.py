@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
+from starling.cluster.commands.search.access import catch_up
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
@@ -35,11 +36,13 @@ def delete_documents(ctx: Context, index: Index, finish: Callable[[], Commands])
     returns the commands to propagate for its own changes. It does not run if the work is interrupted.
     """
     server = ctx.server
-    count = len(ctx.db) if index.is_building() else len(index.contents.live)
+    count = len(ctx.db) if index.awaits_build() else len(index.contents.live)
     if count > ATOMIC_KEYS_MAX and ctx.session.kind is not Kind.PRIMARY and not server.runner.is_nested():
         return delete_in_steps(ctx, index, finish, lambda: OK)
+    for _ in catch_up(ctx, index):
+        pass
     snapshot = index.snapshot()
-    keys = [snapshot.keys[id_] for id_ in snapshot.live]
+    keys = [*filter(index.may_delete, (snapshot.keys[id_] for id_ in snapshot.live))]
     ctx.propagate_instead(finish() + _delete(server, keys, ctx.session))
     return OK
 
@@ -76,12 +79,14 @@ class _Deletion:
         self._waiter = Waiter(ctx.session, 0, (), lambda: _UNBLOCKED, reason=WaitReason.QUERY)
         server.waiters.add(self._waiter)
         self._contents = index.contents
-        server.search.deletions.append(self._delete_early)
+        server.queries.deletions.append(self._delete_early)
 
     def _delete_early(self, keys: list[bytes]) -> None:
         server, index = self._server, self._index
         if index.contents is self._contents and server.replication.primary == self._primary:
-            for command in _delete(server, filter(index.awaits_deletion, keys), None):
+            for command in _delete(
+                server, filter(index.may_delete, filter(index.awaits_deletion, keys)), None
+            ):
                 server.runner.propagate(0, command)
 
     def schedule(self) -> None:
@@ -93,7 +98,7 @@ class _Deletion:
             is_migrating = server.in_transfer or server.slot_state.holds_writes
             must_wait = is_migrating or server.scripting.is_suspended or server.paused(writes=True)
             if must_wait and not self._index.is_dropped:
-                server.search.postponed.append(self.schedule)
+                server.queries.postponed.append(self.schedule)
                 return
             began_ns = server.clock.stopwatch_ns()
             reply = self._step()
@@ -102,7 +107,7 @@ class _Deletion:
                 break
             yield
         self._batches.close()
-        server.search.deletions.remove(self._delete_early)
+        server.queries.deletions.remove(self._delete_early)
         if waiter.session.waiting is waiter:
             server.statistics.of(waiter.session.last_command).failed_calls += type(reply) is ErrorReply
             waiter.timeout_reply = lambda: reply
@@ -115,7 +120,8 @@ class _Deletion:
         try:
             keys = next(self._batches, None)
             if not self._index.is_dropped:
-                for command in self._finish() if keys is None else _delete(server, keys, None):
+                doomed = filter(self._index.may_delete, keys or ())
+                for command in self._finish() if keys is None else _delete(server, doomed, None):
                     server.runner.propagate(0, command)
         except CommandError as error:
             return error.reply

@@ -21,7 +21,6 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.features import use_feature
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.search_definitions import Definitions
 
@@ -59,13 +58,17 @@ def _lacks_keepdocs(ctx: Context) -> bool:
     return not _drop_option(ctx, b"KEEPDOCS")
 
 
-_adding = partial(_changing, flags="WRITE DENYOOM", complexity="O(1)")
-_removing = partial(_changing, flags="WRITE", complexity="O(1)")
-_building = partial(_adding, complexity="O(K) for K fields, and O(N) in the background for N keys")
-_dropping = partial(_removing, acl="DANGEROUS", complexity="O(1), or O(N) to delete N documents")
+_aliasing = partial(_changing, flags="WRITE", complexity="O(1)")
+"""Without DENYOOM, because an alias is the way to retire an index when memory is full."""
+_building = partial(
+    _changing, flags="WRITE DENYOOM", complexity="O(K) for K fields, and O(N) in the background for N keys"
+)
+_dropping = partial(
+    _changing, flags="WRITE", acl="DANGEROUS", complexity="O(1), or O(N) to delete N documents"
+)
 
-_CREATE = """index [ON type={HASH | JSON}] [PREFIX prefixes=(count:integer prefix+)] [LANGUAGE language]
-    [SCORE score:double] [STOPWORDS stopwords=(count:integer [word]+)]
+_CREATE = """index [ON type={HASH | JSON}] [PREFIX prefixes=(count:integer prefix+)] [FILTER expression]
+    [LANGUAGE language] [SCORE score:double] [STOPWORDS stopwords=(count:integer [word]+)]
     SCHEMA fields=(field type [option]+)+"""
 _ALTER = "index SCHEMA ADD definition+"
 _NO_TARGET = b"Unknown index name (or name is an alias itself)"
@@ -131,6 +134,7 @@ def _alter(ctx: Context, name: bytes, args: Sequence[bytes], *, if_new: bool) ->
     schema = altered_schema(index.schema, args, if_new=if_new)
     if schema is index.schema:
         return OK
+    before_change(ctx, schema)  # A new field can need a later release than the index did.
     ctx.server.search.alter(schema, args)
     return _changed(ctx, [b"FT._ALTERIFNX", schema.name, *args])
 
@@ -195,7 +199,7 @@ def _target(ctx: Context, name: bytes) -> Index:
     return index
 
 
-@_adding("FT.ALIASADD", "alias index")
+@_aliasing("FT.ALIASADD", "alias index")
 def add_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     """Gives an index another name."""
     index = _target(ctx, name)
@@ -206,13 +210,13 @@ def add_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     return _changed(ctx, [b"FT._ALIASADDIFNX", alias, name])
 
 
-@_adding("FT._ALIASADDIFNX", "alias index")
+@_aliasing("FT._ALIASADDIFNX", "alias index")
 def add_alias_if_new(ctx: Context, alias: bytes, name: bytes) -> Reply:
     """An internal command that gives an index an alias unless it has it."""
     return OK if ctx.server.search.aliases.get(alias) is _target(ctx, name) else add_alias(ctx, alias, name)
 
 
-@_adding("FT.ALIASUPDATE", "alias index")
+@_aliasing("FT.ALIASUPDATE", "alias index")
 def update_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     """Adds an alias, or moves it to another index."""
     index = _target(ctx, name)
@@ -221,7 +225,7 @@ def update_alias(ctx: Context, alias: bytes, name: bytes) -> Reply:
     return _changed(ctx, [b"FT.ALIASUPDATE", alias, name])
 
 
-@_removing("FT.ALIASDEL", "alias")
+@_aliasing("FT.ALIASDEL", "alias")
 def delete_alias(ctx: Context, alias: bytes) -> Reply:
     """Deletes an alias."""
     aliases = ctx.server.search.aliases
@@ -233,7 +237,7 @@ def delete_alias(ctx: Context, alias: bytes) -> Reply:
     return _changed(ctx, [b"FT._ALIASDELIFX", alias])
 
 
-@_removing("FT._ALIASDELIFX", "alias")
+@_aliasing("FT._ALIASDELIFX", "alias")
 def delete_alias_if_exists(ctx: Context, alias: bytes) -> Reply:
     """An internal command that deletes an alias if it exists."""
     return delete_alias(ctx, alias) if alias in ctx.server.search.aliases else OK
@@ -251,7 +255,7 @@ def define(ctx: Context, encoded: bytes) -> Reply:
         definitions = Definitions.decode(encoded)
     except ValueError as error:
         raise CommandError(f"ERR {error}") from None
-    use_feature(ctx, Capability.SEARCH.value)
+    use_feature(ctx, definitions.capability.value)
     server.dirty += 1
     server.search.adopt(definitions if server.is_sharded else Definitions(definitions.requests))
     return OK

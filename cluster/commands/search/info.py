@@ -9,21 +9,21 @@ from typing import TYPE_CHECKING, Any
 from starling.cluster.commands.search.access import (
     find_index,
     may_access,
-    run_steps,
     search_command,
 )
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Share, share_of
-from starling.cluster.commands.search.slices import Calls
+from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.aggregation.cursors import MAX_CURSORS_PER_INDEX, Cursors
 from starling.cluster.search.figures import Figures
+from starling.cluster.search.schema import INDEX_FLAGS, Field, Schema, VectorOptions
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import DoubleText, MapReply, Reply, SetReply, Status
+from starling.protocol.search_definitions import VAMANA
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
-    from starling.cluster.search.schema import Field, Schema
     from starling.cluster.search.steps import Steps
 
 _UNKNOWN = b"Unknown index name"
@@ -38,6 +38,7 @@ _FLAGS = (
     "INDEXMISSING",
 )
 _MB = 1 << 20
+_DEFAULT_TRAINING_THRESHOLD = 10240
 
 
 @search_command("FT._LIST", "", flags="READONLY", complexity="O(N) for N indexes")
@@ -81,11 +82,10 @@ def _map(items: dict[str, Any]) -> MapReply:
 
 
 def _info(ctx: Context, index: Index) -> Steps[Reply]:
-    yield from index.catch_up(builds=False)
+    yield from index.catch_up(builds=False, new_fields=True)
     if index.is_dropped:
         raise CommandError(_UNKNOWN)
-    documents = len(index.contents.live) - len(index.contents.hidden)
-    return _reply(ctx, index.schema, Figures.of(index, documents))
+    return _reply(ctx, index.schema, Figures.of(index, index.documents()))
 
 
 def _info_of_share(ctx: Context, name: bytes, share: Share) -> Steps[Reply]:
@@ -94,11 +94,12 @@ def _info_of_share(ctx: Context, name: bytes, share: Share) -> Steps[Reply]:
     except CommandError as error:
         return share.reply(error=error.reply)
     contents = index.contents
-    yield from index.catch_up(builds=False)
+    yield from index.catch_up(builds=False, new_fields=True)
     if index.contents is not contents:
-        raise CommandError("TRYAGAIN The index was altered during the query")
-    documents = len(share.restrict(index, contents.live - contents.hidden))
-    return share.reply(Figures.of(index, documents).encode())
+        raise CommandError("TRYAGAIN The keys of the index were replaced during the query")
+    documents = share.restrict(index, contents.live - contents.hidden)
+    share.list_leaving(contents.keys, documents)
+    return share.reply(Figures.of(index, len(documents)).encode())
 
 
 def _info_of_shards(ctx: Context, shards: FanOut) -> Calls[Reply]:
@@ -111,7 +112,7 @@ def _reply(ctx: Context, schema: Schema, figures: Figures) -> Reply:
     counts = figures.counts
     items = {
         "index_name": schema.name,
-        "index_options": [_simple(flag) for flag in sorted(schema.flags)],
+        "index_options": [_simple(flag) for flag in INDEX_FLAGS if flag in schema.flags],
         "index_definition": _definition(schema),
         "attributes": [_attribute(field, ctx.session.protocol) for field in schema.fields],
         "num_docs": counts[b"documents"],
@@ -137,7 +138,7 @@ def _reply(ctx: Context, schema: Schema, figures: Figures) -> Reply:
         "number_of_uses": counts[b"uses"],
         "cleaning": min(1, counts[b"deletions"]),
         "gc_stats": _gc_stats(counts),
-        "cursor_stats": _cursor_stats(ctx.server.search.cursors, schema.name),
+        "cursor_stats": _cursor_stats(ctx.server.queries.cursors, schema.name),
     }
     if schema.stopwords is not None:
         items["stopwords_list"] = sorted(schema.stopwords)
@@ -171,6 +172,8 @@ def _definition(schema: Schema) -> Reply:
         "key_type": "JSON" if schema.is_json else "HASH",
         "prefixes": list(map(_simple, schema.prefixes)),
     }
+    if schema.filter:
+        items["filter"] = _simple(schema.filter.text)
     if schema.language != "english":
         items["default_language"] = schema.language
     return _map({**items, "default_score": schema.score})
@@ -191,8 +194,23 @@ def _attribute(field: Field, protocol: int) -> Reply:
         items.update(dim=vector.dimensions, distance_metric=vector.metric)
         if vector.algorithm == "HNSW":
             items.update(M=vector.m, ef_construction=vector.ef_construction)
+        elif vector.algorithm == VAMANA:
+            items |= _vamana_options(vector)
     flags = [_simple(flag) for flag in _FLAGS if flag in field.flags]
     return _map(items | {"flags": flags}) if protocol == 3 else [*_map(items), *flags]
+
+
+def _vamana_options(vector: VectorOptions) -> dict[str, Any]:
+    items: dict[str, Any] = {
+        "graph_max_degree": vector.graph_max_degree,
+        "construction_window_size": vector.ef_construction,
+    }
+    if vector.compression:  # Otherwise Redis shows NO_COMPRESSION, on which redisvl's from_existing() fails.
+        items["compression"] = vector.compression.replace("X", "x").replace("LEANVEC", "LeanVec")
+        items["training_threshold"] = vector.training_threshold or _DEFAULT_TRAINING_THRESHOLD
+    if vector.compression.startswith("LEANVEC"):
+        items["reduced_dim"] = vector.reduced_dimensions or max(1, vector.dimensions // 2)
+    return items
 
 
 def _errors(count: int, message: bytes, key: bytes) -> Reply:

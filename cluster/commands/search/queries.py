@@ -8,8 +8,9 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
 from starling.cluster.commands.search.access import find_index, run_query, search_command
+from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
-from starling.cluster.commands.search.shards.share import share_of
+from starling.cluster.commands.search.shards.share import Prepared, share_of
 from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.collecting.merging import merge_page, merge_tags
 from starling.cluster.search.collecting.pages import DAMAGED, WINDOW
@@ -18,13 +19,13 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
-    from starling.cluster.commands.search.shards.share import Work
     from starling.cluster.search.indexing.index import Index
 
 _MARGINS: Final = (8, 512, 1 << 62)
 """The rows that a shard loads on each side of the page, in each further round. The last one loads all."""
-_LISTS: Final = frozenset(b"RETURN PARAMS INKEYS INFIELDS".split())
-_BEFORE_A_FIELD: Final = frozenset(b"SORTBY FILTER GEOFILTER".split())
+_LISTS: Final = frozenset(b"RETURN PARAMS INKEYS INFIELDS FIELDS".split())
+_FREE_ARGUMENTS: Final = {b"SORTBY": 1, b"FILTER": 1, b"GEOFILTER": 1, b"SEPARATOR": 1, b"TAGS": 2}
+"""So many arguments after an option can be any text."""
 _DIGITS_MAX: Final = 19
 
 
@@ -42,17 +43,16 @@ def _results() -> ModuleType:
 )
 def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
     """Returns the documents of an index that match a query."""
-    missing = name + b": no such index"
+    missing, args = name + b": no such index", with_settings(ctx, args)
     if ctx.server.is_sharded:
         if share := share_of(ctx):
             return share.query(missing, partial(_prepare_part, ctx, share.question.task))
-        return fan_out(ctx, partial(_gather_page, ctx.session.protocol), _timeout_ms(args))
+        argv = [*ctx.argv[:3], *args]
+        return fan_out(ctx, partial(_gather_page, ctx.session.protocol), _timeout_ms(args), argv)
     index = find_index(ctx, name, missing)
     results = _results()
     request = results.SearchRequest(index.schema, query, list(args))
-    work = partial(
-        results.search, request, ctx.session.protocol, ctx.encodes_replies, ctx.server.search.replies
-    )
+    work = partial(results.search, request, ctx.session.protocol, ctx.encodes_replies)
     return run_query(ctx, index, work, request.options.timeout_ms)
 
 
@@ -64,17 +64,17 @@ def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
     missing = b"Unknown Index name"
     if ctx.server.is_sharded:
         if share := share_of(ctx):
-            return share.query(missing, lambda _: (partial(_results().tag_values, field), None))
+            return share.query(missing, lambda _: Prepared(partial(_results().tag_values, field)))
         return fan_out(ctx, _gather_tags)
     index = find_index(ctx, name, missing)
     return run_query(ctx, index, partial(_results().tag_values, field), None)
 
 
-def _prepare_part(ctx: Context, task: bytes, index: Index) -> tuple[Work, int | None]:
+def _prepare_part(ctx: Context, task: bytes, index: Index) -> Prepared:
     results = _results()
     request = results.SearchRequest(index.schema, ctx.argv[2], ctx.argv[3:])
-    work = partial(results.search_part, request, ctx.session.protocol, task, ctx.server.search.replies)
-    return work, request.options.timeout_ms
+    work = partial(results.search_part, request, ctx.session.protocol, task)
+    return Prepared(work, request.options.timeout_ms, results.scored_tree(request))
 
 
 def _timeout_ms(args: tuple[bytes, ...]) -> int | None:
@@ -82,8 +82,8 @@ def _timeout_ms(args: tuple[bytes, ...]) -> int | None:
     timeout_ms, at = None, 0
     while at + 1 < len(args):
         option, value = args[at].upper(), args[at + 1]
-        if option in _BEFORE_A_FIELD:
-            at += 1
+        if option in _FREE_ARGUMENTS:
+            at += _FREE_ARGUMENTS[option]
         elif (option in _LISTS or option == b"TIMEOUT") and len(value) <= _DIGITS_MAX and value.isdigit():
             if option in _LISTS:
                 at += 1 + int(value)

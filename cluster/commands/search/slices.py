@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
-from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 from starling.cluster.server.context import Context
 from starling.cluster.server.node_calls import NodeCalls
@@ -11,19 +11,19 @@ from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.search_directives import SearchDirectives
 from starling.protocol.data_state import DISCARDED
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
-
-if TYPE_CHECKING:
-    from starling.cluster.search.steps import Steps
 
 _T = TypeVar("_T")
 Calls: TypeAlias = Generator[NodeCalls | None, None, _T]
 """Like `Steps`, but it can also yield calls to other nodes, and continues when those have ended."""
 
-DEFAULT_TIMEOUT_MS: Final = 30_000
-"""Half of the time for which a busy node answers pings, so that a query in MULTI causes no failover."""
+DEFAULT_TIMEOUT_MS: Final = SearchDirectives.search_timeout.default
 FIRST_SLICE_NS: Final = 2_000_000
+
+POSTPONE: Final = NodeCalls((), 0)
+"""Steps yield this to rest until the next tick, or the end of another long query."""
 
 TIMED_OUT: Final = ErrorReply(b"Timeout limit was reached")
 INTERRUPTED: Final = ErrorReply(b"TRYAGAIN The node changed its role or reloaded its data during the query")
@@ -31,7 +31,7 @@ INTERRUPTED: Final = ErrorReply(b"TRYAGAIN The node changed its role or reloaded
 
 def run_steps(
     ctx: Context,
-    steps: Steps[Reply],
+    steps: Calls[Reply],
     timeout_ms: int | None = None,
     before_pause: Callable[[], None] = lambda: None,
 ) -> Reply:
@@ -46,14 +46,14 @@ def run_steps(
     deadline_ns = began_ns + limit_ms * 1_000_000 if limit_ms else float("inf")
     try:
         while True:
-            next(steps)
+            step = next(steps)
             now_ns = stopwatch_ns()
             if now_ns > deadline_ns:
                 steps.close()
                 return TIMED_OUT
-            if now_ns - began_ns > FIRST_SLICE_NS and _can_wait(ctx):
+            if step is not None or (now_ns - began_ns > FIRST_SLICE_NS and can_wait(ctx)):
                 before_pause()
-                _LongRead(ctx, steps, deadline_ns, before_pause).schedule()
+                _LongRead(ctx, steps, deadline_ns, before_pause).continue_after(step)
                 return LATER
     except StopIteration as end:
         reply: Reply = end.value
@@ -67,7 +67,7 @@ def run_calls(ctx: Context, steps: Calls[Reply]) -> Reply:
     return LATER
 
 
-def _can_wait(ctx: Context) -> bool:
+def can_wait(ctx: Context) -> bool:
     return ctx.session.kind is not Kind.PRIMARY and not ctx.server.runner.is_nested()
 
 
@@ -89,6 +89,8 @@ class _LongRead:
     def continue_after(self, calls: NodeCalls | None) -> None:
         if calls is None:
             self.schedule()
+        elif calls is POSTPONE:
+            self._server.queries.postponed.append(self.schedule)
         else:
             self._server.host.call_nodes(self._waiter.session, calls, self.schedule)
 
@@ -109,6 +111,7 @@ class _LongRead:
             else:
                 self._finish(reply)
         self._steps.close()
+        server.queries.resume()
 
     def _is_interrupted(self) -> bool:
         server = self._server

@@ -424,13 +424,23 @@ def _debug(ctx: Context, out: InfoText) -> None:
 def _modules(ctx: Context, out: InfoText) -> None:
     for text in _MODULES:
         out.add("module", text)
+    _search(ctx, out)
+
+
+def _search(ctx: Context, out: InfoText) -> None:
     # These name no index, because ACL rules can hide one from the user.
     search = ctx.server.search
-    builds = [index.progress() for index in search.indexes.values() if index.is_building()]
+    totals = search.totals()
     out.add("search_number_of_indexes", len(search.indexes))
     out.add("search_definitions_version", search.definitions().version.decode())
-    out.add("search_indexes_building", len(builds))
-    out.add("search_build_percent", int(100 * min(builds)) if builds else 100)
+    out.add("search_definitions_origin", search.stamp.origin)
+    out.add("search_indexes_building", totals.building)
+    out.add("search_build_percent", totals.build_percent)
+    out.add("search_build_seconds", totals.build_seconds)
+    out.add("search_indexes_loading", totals.loading)
+    out.add("search_used_memory_indexes", totals.memory_bytes)
+    out.add("search_total_num_docs_in_indexes", totals.documents)
+    out.add("search_errors_indexing_failures", totals.failures)
 
 
 Sections = dict[str, tuple[str, Callable[..., None]]]
@@ -450,8 +460,8 @@ SECTIONS: Sections = {
     "cluster": ("Cluster", _cluster),
     "keyspace": ("Keyspace", _keyspace),
 }
-_ALL_SECTIONS: Sections = SECTIONS | {"debug": ("Debug", _debug)}
-"""Includes the Debug section, which INFO returns only if it is named."""
+_ALL_SECTIONS: Sections = SECTIONS | {"debug": ("Debug", _debug), "search": ("Search", _search)}
+"""Includes the sections that INFO returns only if they are named. Search is also a part of Modules."""
 ON_REQUEST = ("commandstats", "latencystats")
 """Sections that INFO returns only if they are named, or for INFO ALL and INFO EVERYTHING."""
 _BY_DEFAULT = frozenset(SECTIONS).difference(ON_REQUEST)
@@ -501,4 +511,6 @@ def info(ctx: Context, *sections: bytes) -> Reply:
             selected.update(_BY_DEFAULT)
         else:
             selected.add(name)
+    if "modules" in selected:
+        selected.discard("search")
     return Verbatim(_text(ctx, selected))

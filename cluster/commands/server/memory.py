@@ -136,6 +136,9 @@ def memory_doctor(ctx: Context) -> Reply:
         )
     if options.maxmemory and used > options.maxmemory:
         found.append(f"Limit: {human(used)} in use exceeds maxmemory ({human(options.maxmemory)}).")
+    if found and ctx.server.search:
+        size = human(ctx.server.search.totals().memory_bytes)
+        found.append(f"Search: indexes take about {size} of the {human(used)} in use. FT.INFO has each size.")
     return Verbatim(("\n".join(found) or "No memory problems found.").encode() + b"\n")
 
 

@@ -77,7 +77,7 @@ A node that suspects a partition first probes only a sample. With 10% of the mem
 one sample in forty exceeds this fraction needlessly. With the majority unreachable, only one sample in
 thousands stays below it.
 """
-_NO_HEALTH = 0, DEFAULT_PRIORITY, False, "", 0
+_NO_HEALTH = 0, DEFAULT_PRIORITY, False, "", 0, 0
 """The defaults of the health fields, which are not encoded. Release 0.2 would reject them."""
 
 
@@ -335,16 +335,17 @@ class Prober:
             *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
         )
 
-    def _own_health(self) -> tuple[int, int, bool, str, int]:
+    def _own_health(self) -> tuple[int, int, bool, str, int, int]:
         me, saved = self._me, self._local_copy.saved_position
-        return me.health, me.priority, me.link_down, saved.id, saved.offset
+        return me.health, me.priority, me.link_down, saved.id, saved.offset, me.indexes
 
     def announce_health(self, coordinator_id: str) -> None:
-        """Probes the members that choose this shard's primary, if our health or priority is news to them."""
+        """Probes the members that choose this shard's primary, if our fitness for that is news to them."""
         members = self._members
         me = self._me
-        is_default = not (me.health or me.link_down) and me.priority == DEFAULT_PRIORITY
-        news = None if is_default else (me.health, me.priority, me.link_down, me.primary_id, coordinator_id)
+        flaws = me.health, me.indexes, me.link_down
+        is_default = not any(flaws) and me.priority == DEFAULT_PRIORITY
+        news = None if is_default else (flaws, me.priority, me.primary_id, coordinator_id)
         if news != self._announced:
             self._announced = news
             primary_id = me.primary_id or me.node_id

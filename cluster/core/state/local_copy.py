@@ -100,6 +100,7 @@ class LocalCopy:
         self.is_migrating_keys = status.is_migrating_keys
         self.status_number += 1
         me.link_down = self._env.settings.unsharded and lacks_writes
+        me.indexes = status.indexes
 
     def _update_age(self, status: ReplicationStatus, primary: Peer | None) -> None:
         """Updates `data_age_ms`. A working link does not show that the data is fresh, because the replica may

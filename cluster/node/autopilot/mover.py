@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.autopilot_io import MoveEnded
-from starling.cluster.node.autopilot.slot_choice import choose_slots
+from starling.cluster.node.autopilot.slot_choice import ShardSlots, choose_slots
 from starling.cluster.node.autopilot.usage import UsageMeter
-from starling.cluster.node.migration.atomic.admission import evictable_share
+from starling.cluster.node.migration.atomic.admission import evictable_share, index_bytes_per_key
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.errors import error_text
@@ -115,14 +115,14 @@ class Mover:
             target = self._core.members.get(run.step.peer_id)
             if target is None:
                 raise CommandRefused("The target has left the cluster")
-            slots = meter.slots()
+            slots = self._slots()
             chosen = choose_slots(slots, target.owned, self._limited(run.step))
             chosen = chosen or choose_slots(slots, target.owned, move)
             # If nothing fits, the slots that were too large may have shrunk since they were measured.
             candidates = chosen or [slot for slot, size in slots.sizes.items() if size > move.max_bytes]
             unmeasured = [slot for slot in candidates if slot not in measured and meter.may_have_keys(slot)]
             if not unmeasured:
-                return chosen or self._give_up(run.step)
+                return chosen or self._give_up(run.step, slots)
             total_bytes = 0
             for slot in unmeasured:
                 measured.add(slot)
@@ -130,6 +130,16 @@ class Mover:
                 if run.error or (chosen and total_bytes > move.max_bytes):
                     break
         return []
+
+    def _slots(self) -> ShardSlots:
+        """A slot needs room for its share of the search indexes too. The weights leave that out, or a shard
+        that is still building its indexes would look light and attract slots.
+        """
+        slots, count = self._meter.slots(), self._server.databases[0].slot_count
+        if not (per_key := index_bytes_per_key(self._server)):
+            return slots
+        sizes = {slot: size + per_key * count(slot) for slot, size in slots.sizes.items()}
+        return slots._replace(sizes=sizes)
 
     def _limited(self, step: Step) -> Move:
         """Shrinks a move for what the coordinator cannot know: a cache reports no memory limit."""
@@ -139,9 +149,9 @@ class Mover:
             limits.append(server.options.maxmemory // CACHE_MOVES)
         return replace(move, max_bytes=min(limits))
 
-    def _give_up(self, step: Step) -> list[int]:
+    def _give_up(self, step: Step, slots: ShardSlots) -> list[int]:
         room_bytes = max(step.move.max_bytes, step.move.max_slot_bytes)
-        too_large = [(size, slot) for slot, size in self._meter.sizes.items() if size > room_bytes]
+        too_large = [(size, slot) for slot, size in slots.sizes.items() if size > room_bytes]
         if not too_large:
             raise CommandRefused("The source has no slot whose move would even out the shards")
         size_bytes, slot = min(too_large)

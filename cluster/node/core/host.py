@@ -137,6 +137,7 @@ class NodeCoreHost:
             fsynced=fsynced if fsynced.id else None,
             awaits_acks=self._write_acks.holds_writes(),
             is_migrating_keys=bool(self._server.in_transfer),
+            indexes=self._server.search.builds.state(),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:

@@ -1,7 +1,11 @@
 """The open cursors of a node.
 
-A cursor has its whole result from the start. So it holds no snapshot, and no write can make it skip or repeat
-the row of another key, not even if the client deletes each batch of keys that it reads.
+If its request can_stream(), a cursor holds a batch of rows and the last key that it has reached. Each
+batch is a query of its own for the next keys, so no write or slot migration can make it skip or repeat one.
+It needs no snapshot and no state on other shards. Each batch passes over the keys of all matches, so the
+batches double in size to keep the passes few.
+
+Any other cursor holds its whole result.
 """
 
 from __future__ import annotations
@@ -11,16 +15,26 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from starling.cluster.search.reply_memory import ReplyMemory
+from starling.cluster.search.budget import QueryMemory
 from starling.cluster.spec.errors import CommandError
 
 if TYPE_CHECKING:
     from starling.cluster.search.schema import Schema
 
 MAX_CURSORS_PER_INDEX = 128
-MAX_IDLE_MS = 300_000
+_BATCH_SHARE = 64
+_BATCH_BYTES_MAX = 8 << 20
+_ARGUMENT_BYTES = 48
+
+
+class Batch(NamedTuple):
+    """Up to so many matches with keys beyond `after`. It ends early once its rows take `size_bytes`."""
+
+    after: bytes | None
+    matches: int
+    size_bytes: int
 
 
 @dataclass(slots=True, eq=False)
@@ -30,16 +44,32 @@ class Result:
     total: int
     rows: deque[bytes]
     size_bytes: int
+    last_key: bytes | None = None
+    """Where the batch has ended, if there are more matches."""
+    next_matches: int = 0
+
+    def is_finished(self) -> bool:
+        return not self.rows and self.last_key is None
+
+    def extend(self, batch: Result) -> None:
+        self.rows += batch.rows
+        self.size_bytes += batch.size_bytes
+        self.last_key, self.next_matches = batch.last_key, batch.next_matches
 
 
 @dataclass(slots=True, eq=False)
 class Cursor:
     schema: Schema
     is_dropped: Callable[[], bool]
+    argv: list[bytes]
     result: Result
     count: int
+    timeout_ms: int | None
     max_idle_ms: int
     used_ms: int
+    is_confirmed: Callable[[], bool] | None = None
+    """Until the writes that the last batch has read have their acks, it tests for that."""
+    counted_bytes: int = 0
     is_busy: bool = False
     """A read is in progress."""
 
@@ -53,7 +83,7 @@ def node_mark(node_id: str) -> int:
 
 
 class Cursors:
-    def __init__(self, memory: ReplyMemory) -> None:
+    def __init__(self, memory: QueryMemory) -> None:
         self.open: dict[int, Cursor] = {}
         self._memory = memory
 
@@ -67,26 +97,40 @@ class Cursors:
         while (id_ := rng.randrange(1, 1 << 30) << 16 | node_mark(node_id)) in self.open:
             pass
         self.open[id_] = cursor
-        self._memory.row_bytes += cursor.result.size_bytes
+        self._count(cursor)
+        if sum([each.counted_bytes for each in self.open.values()]) > self._memory.limit_bytes():
+            self.remove(id_)
+            raise self._memory.refusal()
         return id_
+
+    def _count(self, cursor: Cursor) -> None:
+        size_bytes = cursor.result.size_bytes + sum([len(each) + _ARGUMENT_BYTES for each in cursor.argv])
+        self._memory.size_bytes += size_bytes - cursor.counted_bytes
+        cursor.counted_bytes = size_bytes
+
+    def batch_bytes(self) -> int:
+        """A share of the free memory, so that any number of cursors leave room for queries."""
+        free_bytes = max(self._memory.limit_bytes() - self._memory.size_bytes, 0)
+        return min(free_bytes // _BATCH_SHARE, _BATCH_BYTES_MAX)
 
     def count(self, name: bytes) -> int:
         return sum(cursor.schema.name == name for cursor in self.open.values())
 
     def remove(self, id_: int) -> None:
-        self._memory.row_bytes -= self.open.pop(id_).result.size_bytes
+        self._memory.size_bytes -= self.open.pop(id_).counted_bytes
 
     @contextmanager
-    def reading(self, id_: int) -> Iterator[None]:
-        """An interrupted read deletes the cursor, because the next one would skip the rows that it took."""
-        cursor = self.open[id_]
-        before_bytes, cursor.is_busy = cursor.result.size_bytes, True
+    def reading(self, id_: int, *, takes_rows: bool) -> Iterator[None]:
+        """An interrupted read deletes the cursor if the next one would skip the rows that it took."""
+        cursor, is_spoiled = self.open[id_], takes_rows
+        cursor.is_busy = True
         try:
             yield
-            cursor.is_busy = False
+            is_spoiled = False
         finally:
-            self._memory.row_bytes -= before_bytes - cursor.result.size_bytes
-            if cursor.is_busy or cursor.is_dropped() or not cursor.result.rows:
+            cursor.is_busy = False
+            self._count(cursor)
+            if is_spoiled or cursor.is_dropped() or (takes_rows and cursor.result.is_finished()):
                 self.remove(id_)
 
     def expire(self, now_ms: int) -> None:

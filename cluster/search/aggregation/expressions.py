@@ -13,9 +13,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, TypeAlias
 
-from starling.cluster.search.aggregation.budget import Budget
 from starling.cluster.search.aggregation.functions import FUNCTIONS
 from starling.cluster.search.aggregation.values import Row, Value, comparable, printable, size_of, to_number
+from starling.cluster.search.budget import Budget
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 

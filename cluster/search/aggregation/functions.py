@@ -9,8 +9,8 @@ from functools import partial
 from typing import NamedTuple
 
 from starling.cluster.search.aggregation import times
-from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.aggregation.values import Value, items_of, printable, to_number, to_string
+from starling.cluster.search.budget import BYTES_PER_WORK, Budget
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.geohash import distance_m
 

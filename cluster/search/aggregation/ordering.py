@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from heapq import merge
-from itertools import islice
 from math import nan
 from typing import Any
 
-from starling.cluster.search.aggregation.budget import Budget
 from starling.cluster.search.aggregation.values import Row, Rows, order_of, size_of
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.budget import Budget
+from starling.cluster.search.steps import sorted_in_steps
 
-_RUN = 1024
 _ROW_BYTES = 400
 _LAST = (9, 0)
 
@@ -34,21 +31,6 @@ def sort_key(row: Row, name: bytes, is_descending: bool) -> tuple[int, Any]:
     if is_descending:
         return -rank, -key if isinstance(key, float) else _Reversed(key)
     return rank, key
-
-
-def sorted_in_steps(items: list[Any]) -> Steps[list[Any]]:
-    if len(items) <= _RUN:
-        return sorted(items)
-    runs = []
-    for start in range(0, len(items), _RUN):
-        runs.append(sorted(items[start : start + _RUN]))
-        yield
-    result: list[Any] = []
-    merged = merge(*runs)
-    while len(result) < len(items):
-        result += islice(merged, _RUN // 4)
-        yield
-    return result
 
 
 def sort(rows: Rows, keys: list[tuple[bytes, bool]], wanted: int, budget: Budget) -> Rows:

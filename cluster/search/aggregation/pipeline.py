@@ -6,21 +6,24 @@ Rows pass through one at a time, so only GROUPBY, SORTBY and the result hold mem
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import product
 from random import Random
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
-from starling.cluster.search.aggregation.cursors import Result
+from pyroaring import BitMap
+
+from starling.cluster.search.aggregation.cursors import Batch, Result
 from starling.cluster.search.aggregation.expressions import Expression, Parser
+from starling.cluster.search.aggregation.grouping import Grouping
 from starling.cluster.search.aggregation.ordering import limit, sort
 from starling.cluster.search.aggregation.reading import ABSENT, Reader, reader
-from starling.cluster.search.aggregation.reducers import Reducer, make_reducer
+from starling.cluster.search.aggregation.reducers import AnyReducer, make_reducer
 from starling.cluster.search.aggregation.replies import MAX_ROWS, pack
 from starling.cluster.search.aggregation.request import Apply, Arrange, Group, Load, Request
 from starling.cluster.search.aggregation.values import (
     ID,
+    PIECES,
     Items,
     Row,
     Rows,
@@ -29,12 +32,15 @@ from starling.cluster.search.aggregation.values import (
     shown_as,
     size_of,
 )
-from starling.cluster.search.collecting.loading import load_all
+from starling.cluster.search.bitmaps import bitmap_of
+from starling.cluster.search.budget import BYTES_PER_WORK, Budget
+from starling.cluster.search.collecting.loading import whole_reader
 from starling.cluster.search.collecting.sorting import Order, first_ids
 from starling.cluster.search.planner import Found, find
 from starling.cluster.search.query.parser import parse_query
 from starling.cluster.search.query.tree import Nearest, Node
-from starling.cluster.search.ranking.scoring import scores
+from starling.cluster.search.ranking.scorers import scored_kinds
+from starling.cluster.search.ranking.scoring import Ranking
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
@@ -47,7 +53,6 @@ Groups: TypeAlias = "dict[tuple[Any, ...], list[Any]]"
 
 _GROUP_BYTES = 200
 """For a group, and again for the state of each of its reducers."""
-_MATCH_BYTES = 40
 _UNCOUNTED_BYTES = 128
 """Only one row passes through at a time, so its small values need no accounting."""
 
@@ -57,11 +62,11 @@ class Pipeline:
 
     def __init__(self, schema: Schema, request: Request, budget: Budget, rng: Random) -> None:
         self._schema = schema
-        self._field_names = {field.name for field in schema.fields}
         self._request = request
         self._budget = budget
         self._rng = rng
         self._total = 0
+        self._last_key: bytes | None = None
         # These describe the end of the chain while it is built.
         self._rows: Rows = iter(())
         self._names: set[bytes] = set()
@@ -96,7 +101,7 @@ class Pipeline:
             result = yield from pack(self._rows, self._budget, keys if skips else None)
         finally:
             self._rows = iter(())  # The generators refer to this object, and the cycle would keep their rows.
-        result.total = self._total
+        result.total, result.last_key = self._total, self._last_key
         return result
 
     def _add_load(self, stage: Load) -> None:
@@ -123,7 +128,7 @@ class Pipeline:
         missing = {name: name for name in names if name not in self._names}
         takes_any = self._has_loaded_all and not self._schema.is_json
         for name in missing:
-            if not self._has_documents or not (takes_any or name in self._field_names):
+            if not self._has_documents or not (takes_any or name in self._schema.by_name):
                 raise CommandError(error.format(printable(name)))
         self._read(missing, is_implicit=True)
         self._implicit.update(missing)
@@ -206,7 +211,7 @@ class Pipeline:
             elif value:
                 yield row
 
-    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[Reducer]) -> Steps[Groups]:
+    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[AnyReducer]) -> Steps[Groups]:
         budget, work = self._budget, 1 + len(names) + len(reducers)
         groups: Groups = {}
         for row in rows:
@@ -217,8 +222,12 @@ class Pipeline:
                 states = groups.get(key)
                 if states is None:
                     states = groups[key] = self._new_states(key, len(reducers))
+                pieces: Any = row.get(PIECES)
                 for at, reducer in enumerate(reducers):
-                    states[at] = reducer.add(states[at], row)
+                    if pieces is None:
+                        states[at] = reducer.add(states[at], row)
+                    elif pieces[at] is not None:
+                        states[at] = reducer.merge(states[at], pieces[at])
                 if budget.should_yield(work):
                     yield None
         return groups
@@ -227,7 +236,7 @@ class Pipeline:
         self._budget.hold(_GROUP_BYTES * (1 + count) + sum(map(size_of, key)))
         return [None] * count
 
-    def _reduce(self, grouping: Steps[Groups], stage: Group, reducers: list[Reducer]) -> Rows:
+    def _reduce(self, grouping: Steps[Groups], stage: Group, reducers: list[AnyReducer]) -> Rows:
         budget, work = self._budget, 1 + len(stage.names) + len(reducers)
         groups = yield from grouping
         self._total = len(groups)
@@ -246,9 +255,9 @@ class Pipeline:
 class LocalPipeline(Pipeline):
     """Its rows are the matches in a snapshot."""
 
-    def __init__(self, snapshot: Snapshot, request: Request, budget: Budget, rng: Random) -> None:
-        super().__init__(snapshot.schema, request, budget, rng)
-        self._snapshot = snapshot
+    def __init__(self, snapshot: Snapshot, request: Request, rng: Random, batch: Batch | None) -> None:
+        super().__init__(snapshot.schema, request, snapshot.budget, rng)
+        self._snapshot, self._batch = snapshot, batch
 
     def run(self, query: bytes) -> Steps[Result]:
         yield from self._find(query)
@@ -257,7 +266,8 @@ class LocalPipeline(Pipeline):
     def _find(self, query: bytes) -> Steps[Node]:
         request = self._request
         tree = parse_query(query, self._schema, request.options)
-        found = yield from find(self._snapshot, tree, request.options)
+        kinds = scored_kinds(request.options.scorer) if request.adds_scores else ()
+        found = yield from find(self._snapshot, tree, request.options, kinds)
         self._total = len(found.ids)
         self._names = {*found.distances, *([b"__score"] if request.adds_scores else [])}
         self._rows = self._matches(tree, found)
@@ -266,32 +276,56 @@ class LocalPipeline(Pipeline):
     def _reader(self, path: bytes | None, *, is_implicit: bool = False) -> Reader:
         snapshot, dialect = self._snapshot, self._request.options.dialect
         if path is None:
-            return lambda id_: load_all(snapshot, id_, dialect)
+            return whole_reader(snapshot, dialect)
         return reader(snapshot, path, dialect, is_implicit=is_implicit, keeps_text=self._has_loaded_all)
 
     def _matches(self, tree: Node, found: Found) -> Rows:
-        """Ids differ between nodes, so the rows start in the order of their keys, or of a KNN's distances."""
         snapshot, request = self._snapshot, self._request
-        distances = list(found.distances.items())
-        score_of: dict[int, float] | float | None = None
-        if request.adds_scores:
-            score_of = yield from scores(snapshot, tree, found, found.ids, request.options.scorer)
-        ids: Iterable[int] = ()
-        if isinstance(tree, Nearest) and tree.distance_name:
-            ids = found.distances[tree.distance_name]
-        elif count := self._needed_matches(len(found.ids)):
-            self._budget.hold(_MATCH_BYTES * count)
-            ids = yield from first_ids(snapshot.keys, found.ids, count, Order(None))
-        for id_ in ids:
+        snapshot.needed, distances = found.ids, list(found.distances.items())
+        grouping, matches = Grouping(snapshot), found.ids
+        if not (distances or request.adds_scores) and grouping.applies_to(request, len(matches)):
+            matches = yield from grouping.rows(matches)
+        ids = yield from self._ordered(tree, found, matches)
+        snapshot.needed = matches if len(ids) == len(matches) else bitmap_of(ids)
+        scores: dict[int, float] = {}
+        if request.adds_scores and ids:
+            ranking = Ranking(snapshot, request.options.scorer)
+            yield from ranking.prepare(tree, found)
+            scores = yield from ranking.scores_by_id(snapshot.needed)
+        batch = None if isinstance(tree, Nearest) else self._batch
+        for id_ in ids if batch is None else self._batched(ids, batch):
             row: Row = {ID: float(id_)}
             for name, by_id in distances:
                 if id_ in by_id:
                     row[name] = float(by_id[id_])
-            if score_of is not None:
-                row[b"__score"] = float(score_of[id_] if isinstance(score_of, dict) else score_of)
+            if scores:
+                row[b"__score"] = scores[id_]
+            if id_ in grouping.pieces:
+                row[PIECES] = grouping.pieces[id_]  # type: ignore[assignment]
             yield row
             if self._budget.should_yield(1 + len(distances)):
                 yield None
+
+    def _ordered(self, tree: Node, found: Found, matches: BitMap) -> Steps[list[int]]:
+        """Ids differ between nodes, so the rows start in the order of their keys, or of a KNN's distances."""
+        if isinstance(tree, Nearest):
+            return list(found.distances[tree.distance_name])
+        if not matches:
+            return []
+        count = self._batch.matches + 1 if self._batch else self._needed_matches(len(matches))
+        after = self._batch.after if self._batch else None
+        return (yield from first_ids(self._snapshot.keys, matches, count, Order(None), self._budget, after))
+
+    def _batched(self, ids: list[int], batch: Batch) -> Iterator[int]:
+        """The later stages have counted a row by the time that they ask for the next."""
+        end_bytes = self._budget.held_bytes + batch.size_bytes
+        for at, id_ in enumerate(ids):
+            if at == batch.matches or (
+                at > (self._request.cursor_count or 0) and self._budget.held_bytes > end_bytes
+            ):
+                self._last_key = self._snapshot.keys[ids[at - 1]]
+                return
+            yield id_
 
     def _needed_matches(self, count: int) -> int:
         """Returns fewer if a LIMIT comes before every stage that drops or reorders rows."""

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from starling.cluster.search.aggregation.values import Value, items_of, shown_as, to_number
-from starling.cluster.search.collecting.loading import path_reader
-from starling.cluster.search.words import folded
-from starling.cluster.store.json.nodes import kind_of
-from starling.cluster.store.json.scalars import unquoted
+from starling.cluster.search.aggregation.values import items_of, json_value, shown_as, to_number
+from starling.cluster.search.collecting.loading import hash_reader, path_reader
+from starling.cluster.search.words import lowered
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.snapshot import Snapshot
@@ -18,8 +16,6 @@ ABSENT = items_of(())
 """No property of a document is a list."""
 Reader: TypeAlias = Callable[[int], Any]
 """Returns the Value for a document's id, or ABSENT."""
-
-_LITERALS: dict[bytes, Value] = {b"true": 1.0, b"false": 0.0, b"null": None}
 
 
 def reader(snapshot: Snapshot, path: bytes, dialect: int, *, is_implicit: bool, keeps_text: bool) -> Reader:
@@ -38,15 +34,15 @@ def reader(snapshot: Snapshot, path: bytes, dialect: int, *, is_implicit: bool, 
             return lambda _: ABSENT
         return _json_reader(path_reader(snapshot, identifier), shows_all=dialect >= 3 and not is_sort_value)
     folds = is_sort_value and kind in ("TAG", "TEXT") and not (keeps_text or flags & {"UNF", "CASESENSITIVE"})
-    hash_of: Callable[[int], Any] = snapshot.value
+    text_of = hash_reader(snapshot, identifier)
 
     def read(id_: int) -> Any:
-        text = hash_of(id_).get(identifier)
+        text = text_of(id_)
         if text is None:
             return ABSENT
         if kind == "NUMERIC" and (number := to_number(text)) is not None:
             return shown_as(number, text) if keeps_text else number
-        return folded(text) if folds else text
+        return lowered(text) if folds else text
 
     return read
 
@@ -56,14 +52,7 @@ def _json_reader(texts_of: Callable[[int], list[bytes] | None], *, shows_all: bo
         texts = texts_of(id_)
         if not texts:
             return ABSENT
-        value = _json_value(texts[0])
+        value = json_value(texts[0])
         return shown_as(value, b"[%b]" % b",".join(texts)) if shows_all else value
 
     return read
-
-
-def _json_value(text: bytes) -> Value:
-    kind = kind_of(text)
-    if kind == "string":
-        return unquoted(text)
-    return float(text) if kind == "number" else _LITERALS.get(text, text)

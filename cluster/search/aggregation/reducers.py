@@ -7,10 +7,9 @@ from collections.abc import Iterable
 from heapq import heappop, heappush
 from operator import itemgetter
 from random import Random
-from typing import Any
+from typing import Any, Generic, TypeAlias, TypeVar
 
-from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
-from starling.cluster.search.aggregation.ordering import sort_key, sorted_in_steps
+from starling.cluster.search.aggregation.ordering import sort_key
 from starling.cluster.search.aggregation.request import Reduce, unsigned
 from starling.cluster.search.aggregation.values import (
     RANK,
@@ -22,14 +21,19 @@ from starling.cluster.search.aggregation.values import (
     size_of,
     to_number,
 )
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.budget import BYTES_PER_WORK, Budget
+from starling.cluster.search.steps import Steps, sorted_in_steps
 from starling.cluster.spec.errors import CommandError
+
+_S = TypeVar("_S")
+_Moments: TypeAlias = tuple[float, float, float]
+"""A count, a mean and a sum of squared deviations."""
 
 MAX_SAMPLE = 1000
 _DRAW_BYTES = 128
 
 
-class Reducer:
+class Reducer(Generic[_S]):
     """A group's state is None at first. `names` has the properties that add() reads."""
 
     arguments = range(1, 2)
@@ -45,86 +49,89 @@ class Reducer:
     def _configure(self, args: list[bytes]) -> None:
         """Takes the arguments after the property."""
 
-    def add(self, state: Any, row: Row, /) -> Any:
+    def add(self, state: _S | None, row: Row, /) -> _S | None:
         """Returns the next state. Most reducers skip whatever is not a number."""
         number = to_number(row.get(self.names[0]))
         return state if number is None else self._add_number(state, float(number))
 
-    def _add_number(self, state: Any, number: float) -> Any:
+    def _add_number(self, state: _S | None, number: float) -> _S:
         raise NotImplementedError
 
-    def pieces(self, state: Any) -> Iterable[Any]:
+    def pieces(self, state: _S) -> Iterable[Any]:
         """Splits a shard's state, which is not None, into small values for merge()."""
         return (state,)
 
-    def merge(self, state: Any, piece: Any) -> Any:
+    def merge(self, state: _S | None, piece: Any) -> _S:
         """Returns the next state, like add()."""
         return self._add_number(state, float(piece))
 
-    def finish(self, state: Any) -> Steps[Value]:
+    def finish(self, state: _S) -> Steps[Value]:
         yield from ()
         result: Value = self._result(state)
         return result
 
-    def _result(self, state: Any) -> Any:
+    def _result(self, state: _S) -> Any:
         return state
 
 
-class _Sum(Reducer):
-    def _add_number(self, state: Any, number: float) -> Any:
+AnyReducer: TypeAlias = Reducer[Any]
+
+
+class _Sum(Reducer[float]):
+    def _add_number(self, state: float | None, number: float) -> float:
         return (state or 0.0) + number
 
 
 class _Count(_Sum):
     arguments = range(1)
 
-    def add(self, state: Any, _row: Row) -> Any:
+    def add(self, state: float | None, _row: Row) -> float:
         return (state or 0.0) + 1
 
 
-class _Min(Reducer):
-    def _add_number(self, state: Any, number: float) -> Any:
+class _Min(Reducer[float]):
+    def _add_number(self, state: float | None, number: float) -> float:
         return state if state is not None and state < number else number
 
 
-class _Max(Reducer):
-    def _add_number(self, state: Any, number: float) -> Any:
+class _Max(Reducer[float]):
+    def _add_number(self, state: float | None, number: float) -> float:
         return state if state is not None and state > number else number
 
 
-class _Average(Reducer):
+class _Average(Reducer[tuple[float, float]]):
     """Redis defines it as SUM divided by COUNT, so a row without a number counts as 0."""
 
-    def add(self, state: Any, row: Row) -> Any:
+    def add(self, state: tuple[float, float] | None, row: Row) -> tuple[float, float]:
         number = to_number(row.get(self.names[0])) or 0.0
         return (state[0] + number, state[1] + 1) if state else (number, 1)
 
-    def merge(self, state: Any, piece: Any) -> Any:
+    def merge(self, state: tuple[float, float] | None, piece: Any) -> tuple[float, float]:
         total, count = state or (0.0, 0)
         return total + piece[0], count + piece[1]
 
-    def _result(self, state: Any) -> Any:
+    def _result(self, state: tuple[float, float]) -> float:
         return state[0] / state[1]
 
 
-class _Deviation(Reducer):
+class _Deviation(Reducer[_Moments]):
     """The sample standard deviation, by Welford's method."""
 
-    def _add_number(self, state: Any, number: float) -> Any:
+    def _add_number(self, state: _Moments | None, number: float) -> _Moments:
         count, mean, squares = state or (0, 0.0, 0.0)
         new_mean = mean + (number - mean) / (count + 1)
         return count + 1, new_mean, squares + (number - mean) * (number - new_mean)
 
-    def merge(self, state: Any, piece: Any) -> Any:
+    def merge(self, state: _Moments | None, piece: Any) -> _Moments:
         count, mean, squares = state or (0, 0.0, 0.0)
         share, gap = piece[0] / (count + piece[0]), piece[1] - mean
         return count + piece[0], mean + gap * share, squares + piece[2] + count * share * gap * gap
 
-    def _result(self, state: Any) -> Any:
+    def _result(self, state: _Moments) -> float:
         return math.sqrt(abs(state[2]) / (state[0] - 1)) if state[0] > 1 else 0.0
 
 
-class _Quantile(Reducer):
+class _Quantile(Reducer[list[float]]):
     """It is exact, so it has no use for the third argument, a resolution."""
 
     arguments = range(2, 4)
@@ -135,22 +142,22 @@ class _Quantile(Reducer):
             raise CommandError("Percentage must be between 0.0 and 1.0")
         self._fraction = fraction
 
-    def _add_number(self, state: Any, number: float) -> Any:
+    def _add_number(self, state: list[float] | None, number: float) -> list[float]:
         self._budget.hold(size_of(number))
         state = state or []
         state.append(number)
         return state
 
-    def pieces(self, state: Any) -> Any:
+    def pieces(self, state: list[float]) -> list[float]:
         return state
 
-    def finish(self, state: Any) -> Steps[Value]:
+    def finish(self, state: list[float]) -> Steps[Value]:
         self._budget.work += len(state)
         numbers = yield from sorted_in_steps(state)
         return float(numbers[max(0, math.ceil(self._fraction * len(numbers)) - 1)])
 
 
-class _Distinct(Reducer):
+class _Distinct(Reducer[Any]):
     """The state has the RANK of each value's first row."""
 
     def add(self, state: Any, row: Row) -> Any:
@@ -200,7 +207,7 @@ class _List(_Distinct):
         return items_of(items, size_bytes)
 
 
-class _First(Reducer):
+class _First(Reducer[Any]):
     arguments = range(1, 5)
     empty = None
 
@@ -235,7 +242,7 @@ class _First(Reducer):
         return state[0]
 
 
-class _Sample(Reducer):
+class _Sample(Reducer[Any]):
     """Keeps a heap of the values that drew the highest random numbers, so that samples can be merged."""
 
     arguments = range(2, 3)
@@ -270,7 +277,7 @@ class _Sample(Reducer):
         return items_of([each[3] for each in sorted(state, key=itemgetter(1, 2))])
 
 
-_REDUCERS: dict[str, type[Reducer]] = {
+_REDUCERS: dict[str, type[AnyReducer]] = {
     "COUNT": _Count,
     "COUNT_DISTINCT": _Distinct,
     "COUNT_DISTINCTISH": _Distinct,
@@ -290,7 +297,7 @@ def _unknown(argument: bytes, position: int, function: str) -> CommandError:
     return CommandError(f"Unknown argument `{printable(argument)}` at position {position} for {function}")
 
 
-def make_reducer(reduce: Reduce, budget: Budget, rng: Random) -> Reducer:
+def make_reducer(reduce: Reduce, budget: Budget, rng: Random) -> AnyReducer:
     function, args = printable(reduce.function), reduce.args
     kind = _REDUCERS.get(function.upper())
     if kind is None:

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import marshal
 from collections import deque
+from collections.abc import Callable
 from typing import Any
 
-from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.aggregation.cursors import Result
 from starling.cluster.search.aggregation.values import ID, Items, Rows, to_reply
+from starling.cluster.search.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.keyspace import Keyspace
@@ -21,7 +22,8 @@ from starling.protocol.resp.writer import encoded
 MAX_ROWS = 1_000_000
 """In one reply. A cursor can have more."""
 _PACKED_BYTES = 48
-_ENCODED_BYTES = 112
+_ENCODED_BYTES = 64
+"""A row needs so much more in a reply."""
 _BYTES_PER_STEP = 32_768
 _FIELDS, _VALUES = Status(b"extra_attributes"), Status(b"values")
 
@@ -67,31 +69,9 @@ def take_reply(
     encodes: bool,
     database: Keyspace | None = None,
 ) -> Steps[Reply]:
-    """Removes up to `count` rows from the result, and skips those whose key is no longer in `database`. With
-    `encodes`, the steps also encode them. The reply takes over its rows' memory, so it is never refused.
-    """
-    if min(count, len(result.rows)) > MAX_ROWS:
-        raise CommandError(f"A reply may have at most {MAX_ROWS} rows: use LIMIT or WITHCURSOR")
-    rows: list[Reply] = []
-    step_bytes = reply_bytes = 0
-    while result.rows and len(rows) < count:
-        packed = result.rows.popleft()
-        result.size_bytes -= _PACKED_BYTES + len(packed)
-        flat = marshal.loads(packed)
-        key = flat.pop()
-        if key is None or database is None or _exists(database, key):
-            row = flat if protocol == 2 else {_FIELDS: MapReply(flat), _VALUES: []}
-            rows.append(encoded(row, protocol) if encodes else row)
-            reply_bytes += _ENCODED_BYTES + len(packed)
-        step_bytes += _PACKED_BYTES + len(packed)
-        if step_bytes > _BYTES_PER_STEP:
-            budget.free(step_bytes)
-            step_bytes = 0
-            budget.memory.size_bytes += reply_bytes
-            try:
-                yield
-            finally:
-                budget.memory.release(reply_bytes)
+    """Returns a reply of FT.AGGREGATE. See take_rows()."""
+    row_of = _resp2_row if protocol == 2 else _resp3_row
+    rows = yield from take_rows(result, count, protocol, budget, row_of, encodes=encodes, database=database)
     if protocol == 2:
         return [result.total, *rows]
     return {
@@ -101,6 +81,47 @@ def take_reply(
         Status(b"results"): rows,
         Status(b"warning"): [],
     }
+
+
+def _resp2_row(flat: list[Reply]) -> Reply:
+    return flat
+
+
+def _resp3_row(flat: list[Reply]) -> Reply:
+    return {_FIELDS: MapReply(flat), _VALUES: []}
+
+
+def take_rows(
+    result: Result,
+    count: int,
+    protocol: int,
+    budget: Budget,
+    row_of: Callable[[list[Reply]], Reply],
+    *,
+    encodes: bool,
+    database: Keyspace | None = None,
+) -> Steps[list[Reply]]:
+    """Removes up to `count` rows from the result, and skips those whose key is no longer in `database`. With
+    `encodes`, the steps also encode them. The reply takes over its rows' memory, so it is never refused.
+    """
+    if min(count, len(result.rows)) > MAX_ROWS:
+        raise CommandError(f"A reply may have at most {MAX_ROWS} rows: use LIMIT or WITHCURSOR")
+    rows: list[Reply] = []
+    step_bytes = 0
+    while result.rows and len(rows) < count:
+        packed = result.rows.popleft()
+        result.size_bytes -= _PACKED_BYTES + len(packed)
+        flat = marshal.loads(packed)
+        key = flat.pop()
+        if key is None or database is None or _exists(database, key):
+            row = row_of(flat)
+            rows.append(encoded(row, protocol) if encodes else row)
+            budget.add(_ENCODED_BYTES)
+        step_bytes += _PACKED_BYTES + len(packed)
+        if step_bytes > _BYTES_PER_STEP:
+            step_bytes = 0
+            yield
+    return rows
 
 
 def _exists(database: Keyspace, key: bytes) -> bool:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from starling.cluster.search.aggregation.cursors import MAX_IDLE_MS
 from starling.cluster.search.aggregation.values import printable
 from starling.cluster.search.query.options import QueryOptions
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.option_kinds import LONG_MAX
+from starling.cluster.spec.search_directives import UNLIMITED
 
 MAX_ARGUMENTS = 4096
 MAX_STAGES = 128
@@ -61,22 +62,31 @@ class Request:
     adds_scores: bool = False
     only_counts: bool = False
     cursor_count: int | None = None
-    max_idle_ms: int = MAX_IDLE_MS
+    max_idle_ms: int = LONG_MAX
+
+    def check_limits(self, most: int) -> None:
+        if most < UNLIMITED and any(isinstance(each, Arrange) and each.count > most for each in self.stages):
+            raise CommandError(f"LIMIT exceeds maximum of {most}")
+
+    def can_stream(self) -> bool:
+        """Whether it has a cursor, and each row depends on only one document. Scores depend on all."""
+        has_rows = all(isinstance(each, (Load, Apply)) for each in self.stages)
+        return self.cursor_count is not None and has_rows and not self.adds_scores
 
 
 def parse_request(args: list[bytes]) -> Request:
-    return _Parser(args).parse()
+    return RequestParser(args).parse()
 
 
 def unsigned(text: bytes) -> int | None:
     return int(text) if len(text) < 20 and text.isdigit() else None
 
 
-def _bad(option: str, why: str) -> CommandError:
+def bad_arguments(option: str, why: str) -> CommandError:
     return CommandError(f"Bad arguments for {option}: {why}")
 
 
-class _Parser:
+class RequestParser:
     def __init__(self, args: list[bytes]) -> None:
         self._args = args
         self._at = self._taken = self._taken_bytes = 0
@@ -119,7 +129,7 @@ class _Parser:
 
     def _next(self, option: str) -> bytes:
         if self._at == len(self._args):
-            raise _bad(option, _NO_ARGUMENT)
+            raise bad_arguments(option, _NO_ARGUMENT)
         argument = self._args[self._at]
         self._at += 1
         self._taken += 1
@@ -138,9 +148,9 @@ class _Parser:
     def _number(self, option: str, lowest: int = 0) -> int:
         text = self._next(option)
         if unsigned(text.removeprefix(b"-")) is None:
-            raise _bad(option, "Could not convert argument to expected type")
+            raise bad_arguments(option, "Could not convert argument to expected type")
         if int(text) < lowest:
-            raise _bad(option, "Value is outside acceptable bounds")
+            raise bad_arguments(option, "Value is outside acceptable bounds")
         return int(text)
 
     def _counted(self, option: str) -> list[bytes]:
@@ -163,7 +173,7 @@ class _Parser:
         names, reducers = self._counted("GROUPBY"), []
         for text in map(printable, names):
             if not text.startswith("@"):
-                raise _bad("GROUPBY", f"Unknown property `{text}`. Did you mean `@{text}`?")
+                raise bad_arguments("GROUPBY", f"Unknown property `{text}`. Did you mean `@{text}`?")
         while self._accept(b"REDUCE"):
             function = self._next("REDUCE")
             args = [each.removeprefix(b"@") for each in self._counted(printable(function))]
@@ -212,6 +222,6 @@ class _Parser:
             if self._accept(b"COUNT"):
                 self._request.cursor_count = self._number("COUNT", 1)
             elif self._accept(b"MAXIDLE"):
-                self._request.max_idle_ms = min(self._number("MAXIDLE", 1), MAX_IDLE_MS)
+                self._request.max_idle_ms = self._number("MAXIDLE", 1)
             else:
                 return

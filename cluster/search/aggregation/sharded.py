@@ -21,14 +21,14 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from starling.cluster.search.aggregation import records
-from starling.cluster.search.aggregation.budget import BYTES_PER_WORK, Budget
-from starling.cluster.search.aggregation.cursors import Result
+from starling.cluster.search.aggregation.cursors import Batch, Result
 from starling.cluster.search.aggregation.ordering import limit, sort
 from starling.cluster.search.aggregation.pipeline import Groups, LocalPipeline, Pipeline
 from starling.cluster.search.aggregation.reading import ABSENT, Reader
-from starling.cluster.search.aggregation.reducers import Reducer
+from starling.cluster.search.aggregation.reducers import AnyReducer
 from starling.cluster.search.aggregation.request import Arrange, Request
 from starling.cluster.search.aggregation.values import ID, RANK, Rows, identity, size_of
+from starling.cluster.search.budget import BYTES_PER_WORK, Budget
 from starling.cluster.search.collecting.pages import DAMAGED
 from starling.cluster.search.query.tree import Nearest
 from starling.cluster.search.steps import Steps
@@ -46,8 +46,8 @@ _READ_WORK = 5
 
 
 class ShardPipeline(LocalPipeline):
-    def __init__(self, snapshot: Snapshot, request: Request, budget: Budget, rng: Random) -> None:
-        super().__init__(snapshot, request, budget, rng)
+    def __init__(self, snapshot: Snapshot, request: Request, rng: Random, batch: Batch | None) -> None:
+        super().__init__(snapshot, request, rng, batch)
         self._sending: Steps[None] | None = None
         """Runs the chain up to the cut, once that is known."""
         self._late_readers: list[Reader] = []
@@ -75,7 +75,8 @@ class ShardPipeline(LocalPipeline):
         finally:
             self._rows, self._sending = iter(()), None
         chunks, header = [*self._chunks, bytes(self._out)], bytearray()
-        records.write((_FORMAT, sum(map(len, chunks)), self._total, names, nearest and nearest.count), header)
+        size_bytes, count = sum(map(len, chunks)), nearest and nearest.count
+        records.write((_FORMAT, size_bytes, self._total, names, count, self._last_key), header)
         return [bytes(header), *chunks]
 
     def _ranked(self, rows: Iterator[Any], nearest: Nearest | None) -> Rows:
@@ -101,7 +102,7 @@ class ShardPipeline(LocalPipeline):
         self._sending = self._sending or self._send_rows(rows)
         return rows
 
-    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[Reducer]) -> Steps[Groups]:
+    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[AnyReducer]) -> Steps[Groups]:
         grouping = super()._grouped(rows, names, reducers)
         self._sending = self._sending or self._send_groups(grouping, reducers)
         return grouping
@@ -127,7 +128,7 @@ class ShardPipeline(LocalPipeline):
             budget.free(late_bytes)
             yield from self._send((rank, row.keys(), row.values(), late))
 
-    def _send_groups(self, grouping: Steps[Groups], reducers: list[Reducer]) -> Steps[None]:
+    def _send_groups(self, grouping: Steps[Groups], reducers: list[AnyReducer]) -> Steps[None]:
         groups = yield from grouping
         for rank, (key, states) in zip(self._group_ranks, groups.items(), strict=True):
             pieces: list[Any] = []
@@ -150,8 +151,12 @@ class ShardPipeline(LocalPipeline):
 
 
 class MergingPipeline(Pipeline):
-    def __init__(self, schema: Schema, request: Request, budget: Budget, rng: Random) -> None:
+    def __init__(
+        self, schema: Schema, request: Request, budget: Budget, rng: Random, after: bytes | None
+    ) -> None:
+        """Release 1.3 knows no batches, and also sends the rows up to the key `after`."""
         super().__init__(schema, request, budget, rng)
+        self._after = after
         self._parts: list[Iterator[Any]] = []
         self._is_cut = False
         self._late_readers = 0
@@ -160,10 +165,12 @@ class MergingPipeline(Pipeline):
         try:
             nearest = None
             for header, *chunks in parts:
-                ((version, size_bytes, total, names, nearest, *_),) = records.read([header])
+                ((version, size_bytes, total, names, nearest, *more),) = records.read([header])
                 if version != _FORMAT or size_bytes != sum(map(len, chunks)):
                     raise ValueError("the part has another format or size")
                 self._total += int(total)
+                if more and more[0] is not None:  # The other shards' rows beyond this key come again.
+                    self._last_key = more[0] if self._last_key is None else min(self._last_key, more[0])
                 self._names.update(names)
                 self._parts.append(records.read(chunks))
             if nearest is not None:
@@ -190,26 +197,29 @@ class MergingPipeline(Pipeline):
     def _arranged(self, rows: Rows, stage: Arrange) -> Rows:
         return super()._arranged(self._cut(rows), stage)
 
-    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[Reducer]) -> Steps[Groups]:
+    def _grouped(self, rows: Rows, names: list[bytes], reducers: list[AnyReducer]) -> Steps[Groups]:
         was_cut, self._is_cut = self._is_cut, True
         return super()._grouped(rows, names, reducers) if was_cut else self._merge_groups(reducers)
 
     def _records(self) -> Iterator[Any]:
         for record in merge(*self._parts, key=itemgetter(0)):
+            if self._last_key is not None and record[0] > self._last_key:
+                return
             if type(record[1]) is bytes:
                 raise CommandError(record[1])
             self._budget.work += size_of(record) // BYTES_PER_WORK
             yield record
 
     def _merge_rows(self) -> Rows:
-        for _, names, values, late in self._records():
-            row = dict(zip(names, values, strict=True))
-            row[ID] = late
-            yield row
-            if self._budget.should_yield(len(names)):
+        for rank, names, values, late in self._records():
+            if self._after is None or rank > self._after:
+                row = dict(zip(names, values, strict=True))
+                row[ID] = late
+                yield row
+            if self._budget.should_yield(1 + len(names)):
                 yield None
 
-    def _merge_groups(self, reducers: list[Reducer]) -> Steps[Groups]:
+    def _merge_groups(self, reducers: list[AnyReducer]) -> Steps[Groups]:
         groups: Groups = {}
         for _, values, pieces in self._records():
             key = tuple(map(identity, values))

@@ -1,4 +1,4 @@
-cdef Py_ssize_t _MAX_NUMBER_BYTES, _VALUE_BYTES
+cdef Py_ssize_t _VALUE_BYTES
 
 
 cpdef object size_of(object value)

@@ -7,7 +7,10 @@ from math import nan
 from typing import Any, TypeAlias
 
 from starling.cluster.search.collecting.loading import number_text
+from starling.cluster.search.fields.numeric import READ_NUMBER_BYTES_MAX
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
+from starling.cluster.store.json.nodes import kind_of
+from starling.cluster.store.json.scalars import unquoted
 from starling.protocol.resp.types import Reply
 
 Value: TypeAlias = "float | bytes | Items | None"
@@ -21,8 +24,10 @@ came from a shard has the values that later stages read from its document there 
 """
 RANK: Any = object()
 """On a shard, a row also has a value that orders it among the matches of all shards."""
+PIECES: Any = object()
+"""A row that stands for a group of documents has their pieces for the reducers (grouping.py)."""
 
-_MAX_NUMBER_BYTES = 400
+_LITERALS: dict[bytes, Value] = {b"true": 1.0, b"false": 0.0, b"null": None}
 _UNDERSCORE = ord("_")
 """`in` finds an integer in bytes several times faster than a string."""
 _VALUE_BYTES = 72
@@ -68,10 +73,18 @@ def size_of(value: Any) -> int:
     return int(value.size_bytes) if kind is Items else 5 * _VALUE_BYTES + 2 * len(value.shown)
 
 
+def json_value(text: bytes) -> Value:
+    """An array or object stays text."""
+    kind = kind_of(text)
+    if kind == "string":
+        return unquoted(text)
+    return float(text) if kind == "number" else _LITERALS.get(text, text)
+
+
 def to_number(value: Value) -> float | None:
     if isinstance(value, float):
         return value
-    if not isinstance(value, bytes) or len(value) > _MAX_NUMBER_BYTES:
+    if not isinstance(value, bytes) or len(value) > READ_NUMBER_BYTES_MAX:
         return None
     try:
         return None if _UNDERSCORE in value or value[-1:].isspace() else float(value or b"0")

@@ -4,7 +4,6 @@ from starling.protocol.doubles cimport parse_decimal
 
 
 cpdef bytes number_text(double number)
-cpdef object load_all(snapshot, id_, int dialect)
 cpdef object number_in(object text)
 cdef object _plain(bytes text, object null)
 cdef object _as_number(object text)

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Final, TypeAlias
 
 from starling.cluster.search.indexing.extraction import JsonPaths
+from starling.cluster.search.indexing.snapshot import Snapshot, whole_of
 from starling.cluster.store.json.nodes import kind_of
 from starling.cluster.store.json.path import InvalidPath
 from starling.cluster.store.json.scalars import unquoted
 from starling.protocol.doubles import parse_decimal
 
-if TYPE_CHECKING:
-    from starling.cluster.search.indexing.snapshot import Snapshot
-
 Loader: TypeAlias = Callable[[int], bytes | None]
 
-_ALL_MATCHES_DIALECT: Final = 3
+ALL_MATCHES_DIALECT: Final = 3
 """From this dialect on, a path returns an array of its matches, and not the first one."""
 
 
@@ -35,25 +33,26 @@ def loader(snapshot: Snapshot, name: bytes, dialect: int, null: bytes | None = N
         return snapshot.keys.__getitem__
     identifier = field.identifier if field else name
     if snapshot.schema.is_json:
-        texts_of = path_reader(snapshot, identifier)
         if field is None and not name.startswith(b"$"):
             return lambda _: None
-        if dialect >= _ALL_MATCHES_DIALECT:
+        texts_of = path_reader(snapshot, identifier)
+        if dialect >= ALL_MATCHES_DIALECT:
             return lambda id_: b"[%b]" % b",".join(texts) if (texts := texts_of(id_)) else None
         return lambda id_: _plain(texts[0], null) if (texts := texts_of(id_)) else None
-    value_of: Callable[[int], Any] = snapshot.value
-    if field and field.kind == "NUMERIC":
-        return lambda id_: _as_number(value_of(id_).get(identifier))
-    return lambda id_: value_of(id_).get(identifier)
+    text_of = hash_reader(snapshot, identifier)
+    return (lambda id_: _as_number(text_of(id_))) if field and field.kind == "NUMERIC" else text_of
 
 
-def load_all(snapshot: Snapshot, id_: int, dialect: int) -> list[bytes]:
-    """Returns a whole document as alternating names and values."""
-    value: Any = snapshot.value(id_)
-    if snapshot.schema.is_json:
-        return [b"$", value.text() if dialect < _ALL_MATCHES_DIALECT else b"[%b]" % value.text()]
-    flat: list[bytes] = value.flat()
-    return flat
+def whole_reader(snapshot: Snapshot, dialect: int) -> Callable[[int], list[bytes]]:
+    """Returns a function from an id to the whole document, as alternating names and values."""
+    read = snapshot.reader(whole_of)
+    if not snapshot.schema.is_json:
+        return read
+    return lambda id_: [b"$", read(id_)[0] if dialect < ALL_MATCHES_DIALECT else b"[%b]" % read(id_)[0]]
+
+
+def hash_reader(snapshot: Snapshot, name: bytes) -> Loader:
+    return snapshot.reader(lambda value: value.get(name))
 
 
 def path_reader(snapshot: Snapshot, path: bytes) -> Callable[[int], list[bytes] | None]:
@@ -62,8 +61,7 @@ def path_reader(snapshot: Snapshot, path: bytes) -> Callable[[int], list[bytes] 
         matches = JsonPaths([path]).matches
     except InvalidPath:
         return lambda _: None
-    value_of: Callable[[int], Any] = snapshot.value
-    return lambda id_: matches(value_of(id_))[0]
+    return snapshot.reader(lambda value: matches(value)[0])
 
 
 def _plain(text: bytes, null: bytes | None) -> bytes | None:

@@ -10,11 +10,11 @@ cdef frozenset _FLAGS, _UNSUPPORTED
 cdef class SearchRequest:
     cdef public QueryOptions options
     cdef public set flags
-    cdef public object offset, count, sort_by, is_descending, returned, tree
+    cdef public object offset, count, sort_by, is_descending, returned, markup, tree
     cdef list _filters
 
     cdef _take(self, list args, Py_ssize_t at)
     cdef _take_order(self, list args, Py_ssize_t at)
 
 
-cdef tuple _limit(list args)
+cdef tuple _limit(list args, object most)

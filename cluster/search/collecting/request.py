@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import isnan
 
+from starling.cluster.search.collecting.markup import Markup
 from starling.cluster.search.collecting.pages import RESULTS_MAX
 from starling.cluster.search.query.conditions import circle_of, number_of, range_of
 from starling.cluster.search.query.options import QueryOptions, list_after
@@ -16,7 +17,9 @@ RETURNED_MAX = 1024
 FILTERS_MAX = 256
 
 _FLAGS = frozenset(b"NOCONTENT WITHSCORES WITHSORTKEYS WITHPAYLOADS WITHCOUNT WITHOUTCOUNT".split())
-_UNSUPPORTED = frozenset(b"SUMMARIZE HIGHLIGHT EXPLAINSCORE WITHCURSOR".split())
+_UNSUPPORTED = frozenset(b"EXPLAINSCORE WITHCURSOR".split())
+_NO_MARKUP = "Cannot use highlight/summarize because NOOFSETS was specified at index level"
+"""Redis's text, with its spelling."""
 
 
 class SearchRequest:
@@ -29,13 +32,18 @@ class SearchRequest:
         self.is_descending = False
         self.returned: dict[bytes, bytes] | None = None
         """The field or path of each name in a result. None stands for the whole document."""
+        self.markup: Markup | None = None
         self._filters: list[Range | Circle] = []
         at = 0
         while at < len(args):
             at = self._take(args, at)
+        if "NOHL" in schema.flags and self.markup is not None:
+            raise CommandError(_NO_MARKUP)
         self.tree = parse_query(query, schema, self.options)
         if self._filters:
             self.tree = _filtered(self.tree, self._filters, schema)
+        if (most := self.options.max_results) is not None and most < RESULTS_MAX:
+            self.count = min(self.count, most - self.offset)
 
     def _take(self, args: list[bytes], at: int) -> int:
         """Consumes an option, and returns the position of the next."""
@@ -44,7 +52,7 @@ class SearchRequest:
             self.flags.add(option)
             return at + 1
         if option == b"LIMIT":
-            self.offset, self.count = _limit(args[at + 1 : at + 3])
+            self.offset, self.count = _limit(args[at + 1 : at + 3], self.options.max_results)
             return at + 3
         if option == b"SORTBY":
             return self._take_order(args, at + 1)
@@ -56,6 +64,9 @@ class SearchRequest:
             parse, end = (_range, at + 4) if option == b"FILTER" else (_circle, at + 6)
             self._filters.append(parse(args[at + 1 : end]))
             return end
+        if option in (b"HIGHLIGHT", b"SUMMARIZE"):
+            self.markup = self.markup or Markup()
+            return self.markup.take(args, at)
         if option in _UNSUPPORTED:
             raise CommandError(b"ERR %b is not supported" % option)
         end = self.options.take(args, at)
@@ -73,14 +84,15 @@ class SearchRequest:
         return at + 1 + (direction in (b"ASC", b"DESC"))
 
 
-def _limit(args: list[bytes]) -> tuple[int, int]:
+def _limit(args: list[bytes], most: int | None) -> tuple[int, int]:
     if len(args) < 2:
         raise CommandError("LIMIT requires two arguments")
     if not (args[0].isdigit() and args[1].isdigit()):
         raise CommandError("LIMIT needs two numeric arguments")
     offset, count = float(args[0]), float(args[1])  # int() refuses very long numbers.
-    if count > RESULTS_MAX or offset > RESULTS_MAX:
-        raise CommandError(f"{'LIMIT' if count > RESULTS_MAX else 'OFFSET'} exceeds maximum of {RESULTS_MAX}")
+    most = RESULTS_MAX if most is None else most
+    if count > most or offset > most:
+        raise CommandError(f"{'LIMIT' if count > most else 'OFFSET'} exceeds maximum of {most}")
     return int(offset), int(count)
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from math import isnan, nan
 from sys import getsizeof
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
 
-from pyroaring import BitMap
-
-from starling.cluster.search.collecting.loading import Loader, load_all, loader, number_text
+from starling.cluster.search.bitmaps import bitmap_of
+from starling.cluster.search.budget import Budget
+from starling.cluster.search.collecting.highlighting import Highlighter
+from starling.cluster.search.collecting.loading import Loader, loader, number_text, whole_reader
 from starling.cluster.search.collecting.pages import (
     HEADER,
     WINDOW,
@@ -20,22 +21,22 @@ from starling.cluster.search.collecting.pages import (
     reply_start,
 )
 from starling.cluster.search.collecting.request import SearchRequest
-from starling.cluster.search.collecting.sorting import Order, best_ids, field_order, first_ids
+from starling.cluster.search.collecting.sorting import Order, field_order, first_ids, highest_scores
 from starling.cluster.search.fields.tag import TagIndex
+from starling.cluster.search.indexing.snapshot import Snapshot
 from starling.cluster.search.planner import Found, find
-from starling.cluster.search.query.tree import Nearest
-from starling.cluster.search.ranking.scoring import scores
-from starling.cluster.search.reply_memory import ReplyMemory
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.query.tree import And, Nearest, Node
+from starling.cluster.search.ranking.counting import needs_statistics
+from starling.cluster.search.ranking.scorers import scored_kinds
+from starling.cluster.search.ranking.scoring import Ranking
+from starling.cluster.search.steps import Steps, sorted_in_steps
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.builder import new_builder
 from starling.protocol.resp.types import Encoded, MapReply, Reply, SetReply, Status
 from starling.protocol.resp.writer import encode
 
-if TYPE_CHECKING:
-    from starling.cluster.search.indexing.snapshot import Snapshot
-
 _BYTES_PER_STEP = 64 << 10
+_ROWS_PER_STEP = 4096
 _LOAD_BYTES = 128
 """Looking for a value counts as so many bytes of a step, even if there is none."""
 _UNASKED_OFFSET, _UNASKED_ROWS, _UNASKED_BYTES = 100, 1000, 4 << 20
@@ -55,56 +56,83 @@ _ATTRIBUTES, _TOTAL, _FORMAT, _STRING, _RESULTS, _WARNING = map(
 )
 
 
-def search(
-    request: SearchRequest, protocol: int, is_encoded: bool, memory: ReplyMemory, snapshot: Snapshot
-) -> Steps[Reply]:
+def search(request: SearchRequest, protocol: int, is_encoded: bool, snapshot: Snapshot) -> Steps[Reply]:
     """`is_encoded` is the context's `encodes_replies`."""
-    tree, scorer, flags, keys = request.tree, request.options.scorer, request.flags, snapshot.keys
-    found = yield from find(snapshot, tree, request.options)
-    order = _requested_order(snapshot, request, found)
-    page: list[int] = []
-    parts: _Parts = {}
-    if request.count and request.offset < len(found.ids):
-        scored: dict[int, float] | float = 0.0
-        needs_all_scores = order is None and len(found.ids) > 1
-        ids, wanted = found.ids, request.offset + request.count
-        if needs_all_scores:
-            scored = yield from scores(snapshot, tree, found, ids, scorer, wanted)
-        if isinstance(scored, dict):
-            page = yield from best_ids(keys, ids, scored, wanted)
-        else:
-            page = yield from first_ids(keys, ids, wanted, order or Order(None))
-        del page[: request.offset]
-        if b"WITHSCORES" in flags and not needs_all_scores:
-            scored = yield from scores(snapshot, tree, found, BitMap(page), scorer)
-        parts = _parts(snapshot, request, found, order, scored, protocol, is_encoded)
+    page = _Page(snapshot, request)
+    yield from page.collect(protocol, is_encoded, is_part=False)
     loads = 1 + len(request.returned or ())
-    return (yield from _reply(len(found.ids), page, parts, loads, protocol, is_encoded, memory))
+    total = len(page.found.ids)
+    return (yield from _reply(total, page, loads, protocol, is_encoded, snapshot.budget))
 
 
-def search_part(
-    request: SearchRequest, protocol: int, task: bytes, memory: ReplyMemory, snapshot: Snapshot
-) -> Steps[list[bytes]]:
-    """Returns the rows of this shard that can be on the page, or before it. pages.py has the format."""
-    tree, scorer, keys = request.tree, request.options.scorer, snapshot.keys
-    found = yield from find(snapshot, tree, request.options)
-    order = _requested_order(snapshot, request, found)
-    ids, wanted, nearest, distances = found.ids, request.offset + request.count, 0, None
-    if isinstance(tree, Nearest):  # Other shards can displace any of the first rows.
-        wanted, nearest = len(ids), min(tree.count, _NEAREST_MAX)
-        distances = found.distances[tree.distance_name]
-    page: list[int] = []
-    scored: dict[int, float] | float = 0.0
-    if request.count and ids:
+def _is_scored(request: SearchRequest) -> bool:
+    return request.count > 0 and (request.sort_by is None or b"WITHSCORES" in request.flags)
+
+
+def scored_tree(request: SearchRequest) -> Node | None:
+    """Returns the query if its scores need the statistics of all shards."""
+    tree, scorer, is_shown = request.tree, request.options.scorer, b"WITHSCORES" in request.flags
+    return tree if _is_scored(request) and needs_statistics(tree, scorer, is_shown=is_shown) else None
+
+
+class _Page:
+    """The ids that a request selects, in order, and the functions that give the parts of their results."""
+
+    def __init__(self, snapshot: Snapshot, request: SearchRequest) -> None:
+        self._snapshot, self._request = snapshot, request
+        self.ids: list[int] = []
+        self.scores: dict[int, float] = {}
+        self.highlighter: Highlighter | None = None
+
+    def collect(self, protocol: int, is_encoded: bool, is_part: bool) -> Steps[None]:
+        """A shard's part starts at the first result. For a KNN it has all, since others may displace any."""
+        snapshot, request, scorer = self._snapshot, self._request, self._request.options.scorer
+        is_scored = _is_scored(request)
+        tree, kinds = request.tree, scored_kinds(scorer) if is_scored else ()
+        if request.markup is not None:
+            kinds, is_encoded = kinds or (And,), False
+        self.found = found = yield from find(snapshot, tree, request.options, kinds)
+        self.order = order = _requested_order(snapshot, request, found)
+        self.parts = _parts(snapshot, request, found, order, self.scores, protocol, is_encoded)
+        if request.markup is not None and request.count and _CONTENT in self.parts:
+            self.highlighter = Highlighter(snapshot, request, found, self.parts[_CONTENT])
+            self.parts[_CONTENT] = self.highlighter.content
+        snapshot.needed = ids = found.ids
+        start = 0 if is_part else request.offset
+        end = len(ids) if is_part and type(tree) is Nearest else request.offset + request.count
+        if not request.count or start >= len(ids):
+            return
+        if is_scored:
+            ranking = Ranking(snapshot, scorer)
+            yield from ranking.prepare(tree, found)
         if order is None:
-            scored = yield from scores(snapshot, tree, found, ids, scorer, wanted)
-        if isinstance(scored, dict):
-            page = yield from best_ids(keys, ids, scored, wanted)
+            rows = yield from highest_scores(snapshot.keys, ids, end, ranking, snapshot.budget)
+            for at in range(start, len(rows)):
+                self.ids.append(rows[at][2])
+                self.scores[rows[at][2]] = -rows[at][0]
+                if at % _ROWS_PER_STEP == _ROWS_PER_STEP - 1:
+                    yield
+        elif type(tree) is Nearest and request.sort_by == tree.distance_name and not request.is_descending:
+            self.ids = list(found.distances[tree.distance_name])[start:end]
         else:
-            page = yield from first_ids(keys, ids, wanted, order or Order(None))
-        if order is not None and b"WITHSCORES" in request.flags:
-            scored = yield from scores(snapshot, tree, found, BitMap(page), scorer)
-    parts = _parts(snapshot, request, found, order, scored, protocol, is_encoded=True)
+            self.ids = (yield from first_ids(snapshot.keys, ids, end, order, snapshot.budget))[start:]
+        if len(self.ids) < len(ids):
+            snapshot.needed = ids = bitmap_of(self.ids)
+        if is_scored and order is not None:
+            self.scores.update((yield from ranking.scores_by_id(ids)))
+        if is_scored:
+            ranking.close()
+        if self.highlighter is not None:
+            yield from self.highlighter.add_terms(tree, ids)
+
+
+def search_part(request: SearchRequest, protocol: int, task: bytes, snapshot: Snapshot) -> Steps[list[bytes]]:
+    """Returns the rows of this shard that can be on the page, or before it. pages.py has the format."""
+    tree, keys, collected = request.tree, snapshot.keys, _Page(snapshot, request)
+    yield from collected.collect(protocol, is_encoded=True, is_part=True)
+    page, parts, order, nearest, distances = collected.ids, collected.parts, collected.order, 0, None
+    if isinstance(tree, Nearest):
+        nearest, distances = min(tree.count, _NEAREST_MAX), collected.found.distances[tree.distance_name]
     start, end = WINDOW.unpack_from(task) if task else (0, len(page))
     if not task and _CONTENT in parts:
         end = _UNASKED_ROWS if request.offset <= _UNASKED_OFFSET else 0
@@ -112,8 +140,10 @@ def search_part(
     is_descending, loads = request.is_descending, 1 + len(request.returned or ())
     blocks, strings, work, size_bytes = [], [], 0, 0
     for at, id_ in enumerate(page):
-        value = value_of(id_) if value_of else -(scored[id_] if isinstance(scored, dict) else scored)
+        value = value_of(id_) if value_of else -collected.scores[id_]
         rank = rank_of(value, keys[id_], is_descending)
+        if collected.highlighter is not None and start <= at < end:
+            yield from collected.highlighter.load(id_)
         result = _encoded(_result(id_, parts, protocol), protocol) if start <= at < end else b""
         strings += [
             rank,
@@ -127,23 +157,29 @@ def search_part(
             check_size(size_bytes)
             if not task and size_bytes > _UNASKED_BYTES:
                 end = 0
-            yield from _pause(memory, size_bytes)
+            snapshot.budget.hold_result(len(blocks[-1]))
+            yield
     if strings:
         blocks.append(_encoded([strings], 2))
-    header = len(ids), len(blocks), request.offset, request.count, nearest, len(parts), is_descending
-    return [HEADER.pack(*header), *blocks]
+    header = len(collected.found.ids), len(blocks), request.offset, request.count, nearest, len(parts)
+    return [HEADER.pack(*header, is_descending), *blocks]
 
 
 def tag_values(name: bytes, snapshot: Snapshot) -> Steps[Reply]:
     field, index = snapshot.field(name), snapshot.fields.get(name)
     if field is None or field.kind != "TAG":
         raise CommandError("Not a tag field" if field else "No such field")
+    snapshot.require((name,))
     found = SetReply()
     if isinstance(index, TagIndex):
-        for tags in index.terms.batches():
-            found += [tag for tag in tags if index.terms.postings(tag).intersect(snapshot.live)]
+        for tags in index.terms.words.batches():
+            found += [
+                index.shown(tag) for tag in tags if index.terms.postings.get(tag).intersect(snapshot.live)
+            ]
             check_tags(len(found))
             yield
+        if index.spellings:
+            found = SetReply((yield from sorted_in_steps(found)))
     return found
 
 
@@ -168,14 +204,14 @@ def _parts(
     request: SearchRequest,
     found: Found,
     order: Order | None,
-    scored: dict[int, float] | float,
+    scores: dict[int, float],
     protocol: int,
     is_encoded: bool,
 ) -> _Parts:
     flags = request.flags
     parts: _Parts = {_ID: snapshot.keys.__getitem__}
     if b"WITHSCORES" in flags:
-        parts[_SCORE] = scored.get if isinstance(scored, dict) else lambda _: scored
+        parts[_SCORE] = scores.__getitem__
     if b"WITHPAYLOADS" in flags:
         parts[_PAYLOAD] = lambda _: None
     if b"WITHSORTKEYS" in flags:
@@ -195,11 +231,12 @@ def _content_reader(
 ) -> Callable[[int], Any]:
     """Returns a function from an id to names and values. Distances come first, and then the SORTBY field."""
     dialect, returned = request.options.dialect, request.returned
-    if returned is None and request.sort_by is None and not found.distances:
+    whole = whole_reader(snapshot, dialect) if returned is None else None
+    if whole and request.sort_by is None and not found.distances:
         if is_encoded and not snapshot.schema.is_json:
             value_of = snapshot.value
             return lambda id_: _encoded_hash(value_of(id_), protocol)
-        return lambda id_: load_all(snapshot, id_, dialect)
+        return whole
     leading = [*found.distances] if request.sort_by is None else [*found.distances, request.sort_by]
     sources = {name: name for name in leading if returned is None or name in returned} | (returned or {})
     loaders = [
@@ -210,7 +247,7 @@ def _content_reader(
     ]
 
     def read(id_: int) -> list[Any]:
-        rest = load_all(snapshot, id_, dialect) if returned is None else []
+        rest = whole(id_) if whole else []
         content: list[bytes | None] = []
         size = 0
         for name, load in loaders:
@@ -249,19 +286,16 @@ def _taken(flat: list[bytes], name: bytes) -> bytes | None:
 
 
 def _reply(
-    total: int,
-    page: list[int],
-    parts: _Parts,
-    loads: int,
-    protocol: int,
-    is_encoded: bool,
-    memory: ReplyMemory,
+    total: int, page: _Page, loads: int, protocol: int, is_encoded: bool, budget: Budget
 ) -> Steps[Reply]:
     """Encodes each result at once, so that no single step has to encode or free the values of all."""
-    out = bytearray(reply_start(total, len(page), len(parts), protocol))
+    parts, highlighter = page.parts, page.highlighter
+    out = bytearray(reply_start(total, len(page.ids), len(parts), protocol))
     results: list[Reply] = []
-    step_end = _BYTES_PER_STEP
-    for id_ in page:
+    step_end, held_bytes = _BYTES_PER_STEP, 0
+    for id_ in page.ids:
+        if highlighter is not None:
+            yield from highlighter.load(id_)
         for item in _result(id_, parts, protocol):
             encode(item, protocol, out)
             if not is_encoded:
@@ -270,7 +304,9 @@ def _reply(
         if len(out) > step_end:
             check_size(len(out))
             step_end = len(out) + _BYTES_PER_STEP
-            yield from _pause(memory, getsizeof(out))
+            budget.hold_result(getsizeof(out) - held_bytes)
+            held_bytes = getsizeof(out)
+            yield
     if is_encoded:
         out += reply_end(protocol)
         return Encoded(out)
@@ -296,11 +332,3 @@ def _encoded(items: list[Any], protocol: int) -> bytes:
     for item in items:
         encode(item, protocol, out)
     return bytes(out)
-
-
-def _pause(memory: ReplyMemory, held_bytes: int) -> Steps[None]:
-    memory.hold(held_bytes)
-    try:
-        yield
-    finally:
-        memory.release(held_bytes)

@@ -14,9 +14,8 @@ from starling.cluster.search.steps import Steps
 if TYPE_CHECKING:
     from pyroaring import BitMap
 
-
-class NotIndexable(Exception):
-    """A value does not fit its field. The key is then in no part of the index, and FT.INFO counts it."""
+NUMBER_BYTES_MAX = 1 << 20
+"""A longer number or point is not indexed, because no signal handler can interrupt its conversion."""
 
 
 class FieldIndex:
@@ -29,6 +28,10 @@ class FieldIndex:
         raise NotImplementedError
 
     def add(self, id_: int, prepared: Any) -> None:
+        raise NotImplementedError
+
+    def match(self, node: Any) -> Steps[BitMap]:
+        """Returns the ids that meet a condition, and maybe dead ones. Nobody may change the result."""
         raise NotImplementedError
 
     def sweep(self, dead: BitMap) -> Steps[None]:

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 from pyroaring import BitMap
 
-from starling.cluster.search.fields.base import FieldIndex, NotIndexable
+from starling.cluster.search.fields.base import NUMBER_BYTES_MAX, FieldIndex
 from starling.cluster.search.fields.json_values import scalars
 from starling.cluster.search.fields.number_order import NumberOrder
 from starling.cluster.search.query.tree import Circle
-from starling.cluster.search.schema import Field
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.schema import Field, NotIndexable
+from starling.cluster.search.steps import Steps, interruptible
 from starling.cluster.store.json.scalars import unquoted
 from starling.cluster.store.values import geoshapes
 from starling.cluster.store.values.geohash import degrees_of, is_valid_point, lowest_score, score_at
@@ -25,18 +25,17 @@ _POLAR_LATITUDE = 86
 
 
 class GeoIndex(FieldIndex):
-    def __init__(self, field: Field) -> None:
-        self.field = field
+    def __init__(self, _field: Field) -> None:
         self._order = NumberOrder()
 
     def from_hash(self, value: bytes) -> list[float]:
         return [_score(value)]
 
     def from_json(self, matches: list[bytes]) -> list[float] | None:
-        return [_score(unquoted(text)) for text in scalars(matches, "string")] or None
+        return [_score(unquoted(text)) for text in interruptible(scalars(matches, "string"))] or None
 
     def add(self, id_: int, prepared: list[float]) -> None:
-        for score in prepared:
+        for score in interruptible(prepared):
             self._order.add(score, id_)
 
     def match(self, node: Circle) -> Steps[BitMap]:
@@ -71,6 +70,8 @@ def _inside(shape: geoshapes.Shape, ids: Sequence[int], scores: Sequence[float])
 
 
 def _score(text: bytes) -> float:
+    if len(text) > NUMBER_BYTES_MAX:
+        raise NotIndexable("Invalid geo string")
     east, _, north = text.partition(b"," if b"," in text else b" ")
     try:
         longitude, latitude = parse_decimal(east), parse_decimal(north.lstrip())

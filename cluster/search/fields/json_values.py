@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.search.fields.base import NotIndexable
+from starling.cluster.search.schema import NotIndexable
 from starling.cluster.store.json.branch import text_of
 from starling.cluster.store.json.nodes import children, kind_of
 

@@ -1,11 +1,18 @@
 cimport cython
 
+from starling.cluster.search.bitmaps cimport Ids, Numbers
 from starling.cluster.search.fields.base cimport FieldIndex
 from starling.cluster.search.fields.number_order cimport NumberOrder
+from starling.cluster.store.json.nodes cimport kind_of
 from starling.protocol.doubles cimport parse_decimal
 
 
 @cython.final
 cdef class NumericIndex(FieldIndex):
-    cdef readonly object field, present, firsts
+    cdef readonly object firsts
+    cdef public object present, irregular
     cdef readonly NumberOrder _order
+
+
+@cython.locals(total=double, lowest=double, highest=double, number=double, at=size_t)
+cdef tuple _summary(Numbers numbers, Ids ids)

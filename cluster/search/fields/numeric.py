@@ -3,50 +3,69 @@
 from __future__ import annotations
 
 from array import array
+from collections.abc import Sequence
 from math import inf, isfinite
 
 from pyroaring import BitMap
 
-from starling.cluster.search.fields.base import FieldIndex, NotIndexable
+from starling.cluster.search.fields.base import NUMBER_BYTES_MAX, FieldIndex
 from starling.cluster.search.fields.json_values import scalars
 from starling.cluster.search.fields.number_order import BLOCKS_PER_STEP, NumberOrder
 from starling.cluster.search.query.tree import Range
-from starling.cluster.search.schema import Field
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.schema import Field, NotIndexable
+from starling.cluster.search.steps import Steps, interruptible
+from starling.cluster.store.json.nodes import kind_of
 from starling.protocol.doubles import parse_decimal
+
+READ_NUMBER_BYTES_MAX = 400
+"""An aggregation takes a longer string for no number."""
 
 
 class NumericIndex(FieldIndex):
-    def __init__(self, field: Field) -> None:
-        self.field = field
+    def __init__(self, _field: Field) -> None:
         self.present = BitMap()
         self.firsts = array("d")
         """The first number of each id that is `present`. A document is sorted by that."""
+        self.irregular = BitMap()
+        """The ids whose value an aggregation does not take for that number, such as a JSON array."""
         self._order = NumberOrder()
 
-    def from_hash(self, value: bytes) -> list[float]:
+    def from_hash(self, value: bytes) -> float | list[float]:
         try:
-            number = parse_decimal(value)
-            if isfinite(number) or b"inf" in value.lower():
-                return [number]
+            if len(value) <= NUMBER_BYTES_MAX:
+                number = parse_decimal(value)
+                if isfinite(number) or b"inf" in value.lower():
+                    return number if len(value) <= READ_NUMBER_BYTES_MAX else [number]
         except ValueError:
             pass
         raise NotIndexable(f"Invalid numeric value: '{value[:100].decode(errors='replace')}'")
 
-    def from_json(self, matches: list[bytes]) -> list[float] | None:
-        return [parse_decimal(text) for text in scalars(matches, "number")] or None
+    def from_json(self, matches: list[bytes]) -> float | list[float]:
+        if len(matches) == 1 and kind_of(matches[0]) == "number":
+            return parse_decimal(matches[0])
+        return [parse_decimal(text) for text in interruptible(scalars(matches, "number"))]
 
-    def add(self, id_: int, prepared: list[float]) -> None:
+    def add(self, id_: int, prepared: float | list[float]) -> None:
+        if isinstance(prepared, list):
+            self.irregular.add(id_)
+            if not prepared:
+                return
+        else:
+            prepared = [prepared]
         firsts = self.firsts
         if id_ >= len(firsts):
             firsts.frombytes(bytes(firsts.itemsize * (id_ + 64 - len(firsts))))
         firsts[id_] = prepared[0]
         self.present.add(id_)
-        for number in prepared:
+        for number in interruptible(prepared):
             self._order.add(number, id_)
 
     def first(self, id_: int) -> float | None:
         return self.firsts[id_] if id_ in self.present else None
+
+    def summary(self, ids: BitMap) -> tuple[float, float, float]:
+        """Returns the sum, minimum and maximum for some of the ids that are present."""
+        return _summary(self.firsts, ids.to_array())
 
     def match(self, node: Range) -> Steps[BitMap]:
         return self._order.between(node.low, node.high)
@@ -70,6 +89,7 @@ class NumericIndex(FieldIndex):
 
     def sweep(self, dead: BitMap) -> Steps[None]:
         self.present -= dead
+        self.irregular -= dead
         del self.firsts[self.present.max() + 1 if self.present else 0 :]
         yield from self._order.sweep(dead)
 
@@ -81,3 +101,11 @@ class NumericIndex(FieldIndex):
 
     def memory_bytes(self) -> int:
         return self._order.memory_bytes() + len(self.firsts) * self.firsts.itemsize
+
+
+def _summary(numbers: Sequence[float], ids: Sequence[int]) -> tuple[float, float, float]:
+    total, lowest, highest = 0.0, inf, -inf
+    for at in range(len(ids)):
+        number = numbers[ids[at]]
+        total, lowest, highest = total + number, min(lowest, number), max(highest, number)
+    return total, lowest, highest

@@ -10,7 +10,7 @@ from pyroaring import BitMap
 from starling.cluster.search.fields.base import FieldIndex
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.words import folded
+from starling.cluster.search.words import lowered
 from starling.cluster.store.json.branch import Node, text_of
 from starling.cluster.store.json.nodes import child, kind_of
 from starling.cluster.store.json.scalars import unquoted
@@ -34,7 +34,7 @@ class SortTexts(FieldIndex):
         self._bytes = 0
 
     def from_hash(self, value: bytes) -> bytes:
-        return folded(value) if self._folds else value
+        return lowered(value) if self._folds else value
 
     def from_json(self, matches: list[bytes] | None) -> bytes | None:
         """As in Redis, a document is sorted by its first value, whose case always matters."""

@@ -3,9 +3,9 @@ cimport cython
 from starling.cluster.search.bitmaps cimport united
 from starling.cluster.search.text.corpus cimport Corpus
 from starling.cluster.search.fields.base cimport FieldIndex
-from starling.cluster.search.text.occurrences cimport Part, Reader
+from starling.cluster.search.text.occurrences cimport Part
 from starling.cluster.search.query.tree cimport And, Optional, Or, Pattern, Term
-from starling.cluster.search.words cimport folded
+from starling.cluster.search.words cimport folded_words
 
 
 @cython.final
@@ -22,10 +22,8 @@ cdef class TextIndex:
     cdef readonly Corpus corpus
     cdef readonly object vocabulary
     cdef dict _fields
+    cdef bint _is_turkish
 
     cdef list _fields_of(self, Term term)
-    cdef list _variants(self, Term term)
-    cdef Part _word_part(self, Part whole, tuple words, bint is_stem, Reader reader, weigh)
-
-
-cdef Pattern _folded(Pattern pattern)
+    cpdef list variants(self, Term term)
+    cdef Pattern _folded(self, Pattern pattern)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from starling.cluster.search.steps import interruptible
 from starling.cluster.store.json.branch import Node, text_of
 from starling.cluster.store.json.document import Document
 from starling.cluster.store.json.nodes import child
@@ -29,7 +30,7 @@ class JsonPaths:
                 if scratch is None:
                     scratch = Document(root) if isinstance(root, bytes) else document
                 matches = select(scratch, steps, is_limited=True, locates=False)
-                found.append([text_of(match.node) for match in matches] or None)
+                found.append([text_of(match.node) for match in interruptible(matches)] or None)
                 continue
             node: Node | None = root
             for name in names:

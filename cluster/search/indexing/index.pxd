@@ -15,23 +15,26 @@ cdef class Index:
     cdef readonly object schema, uses, indexing_ns, sweeps
     cdef readonly Contents contents
     cdef readonly bint is_dropped
-    cdef object _environment, _cursor, _sweep
+    cdef object _environment, _builds, _build, _sweep, _old_failures, _filter
     cdef Keyspace _database
     cdef JsonPaths _paths
     cdef FieldTable _deadlines
     cdef readonly list deletions
-    cdef list _held, _identifiers, _scanned
+    cdef list _held, _identifiers
     cdef dict _dirty, _active
-    cdef Py_ssize_t _dirty_max
+    cdef Py_ssize_t _dirty_max, _key_bytes
     cdef bint _is_awaited
     cdef long long _expired_ms
 
     cpdef bint is_building(self) except -1
+    @cython.locals(entry=KeyEntry)
+    cpdef bint is_document(self, bytes key) except -1
     cdef bint _is_stale(self) except -1
     @cython.locals(budget=Py_ssize_t, dirty=dict, deadlines=FieldTable)
     cdef _index_changes(self)
     @cython.locals(contents=Contents)
     cdef Py_ssize_t _update(self, bytes key) except -1
+    cdef bint _complete(self, object id_, list values, object digest, object size_bytes) except -1
     cdef _keep(self, bytes key)
     cdef _remove(self, bytes key)
     @cython.locals(deadlines=FieldTable, entry=KeyEntry, plain=Hash)

@@ -11,12 +11,15 @@ import marshal
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyroaring import BitMap
 from xxhash import xxh3_64_intdigest
 
+from starling.cluster.search.budget import Budget
+from starling.cluster.search.indexing.builds import Build, Builds
 from starling.cluster.search.indexing.contents import Contents
+from starling.cluster.search.indexing.environment import Environment
 from starling.cluster.search.indexing.extraction import JsonPaths, unexpired_values
 from starling.cluster.search.indexing.snapshot import Snapshot, keep_value
 from starling.cluster.search.schema import Schema
@@ -29,10 +32,7 @@ from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.signals import handle_signals
 from starling.cluster.store.values.storage import STEP_ELEMENTS
-from starling.protocol.keyslot import SLOTS, key_slot
-
-if TYPE_CHECKING:
-    from starling.cluster.search.catalog import Environment
+from starling.protocol.keyslot import key_slot
 
 DIRTY_MAX = 64
 DIRTY_SHARE = 32
@@ -41,8 +41,7 @@ it waits, so a few large documents could otherwise all be evicted.
 """
 STEP_BYTES = 16384
 KEY_BYTES = 200
-"""A step indexes about STEP_BYTES of values, and each key counts as KEY_BYTES more."""
-SCAN_KEYS = 256
+"""A step indexes about STEP_BYTES of values, and each key counts as KEY_BYTES more, plus any FILTER."""
 DELETED_KEYS = 64
 
 DEAD_SHARE = 4
@@ -66,28 +65,29 @@ class Sweeps:
 
 
 class Index:
-    def __init__(self, schema: Schema, environment: Environment, active: dict[Index, None]) -> None:
+    def __init__(
+        self, schema: Schema, environment: Environment, active: dict[Index, None], builds: Builds
+    ) -> None:
         """The index adds itself to `active` when it changes."""
-        self._active = active
+        self._active, self._builds = active, builds
         self._environment, self._database = environment, environment.database
         self.is_dropped = False
-        self.uses = self.indexing_ns = 0
+        self.uses = self.indexing_ns = self._old_failures = 0
         self.sweeps = Sweeps()
         self._held: list[Snapshot] = []
         self._reset(Contents(schema))
 
     def _reset(self, contents: Contents) -> None:
-        self.schema, self.contents = contents.schema, contents
-        self._identifiers = [field.identifier for field in contents.indexed]
-        self._paths = JsonPaths(self._identifiers) if self.schema.is_json else None
+        self.contents = contents
+        self._use_schema()
         self._dirty: dict[bytes, None] = {}
         self._dirty_max = 1
         self.deletions: list[BitMap] = []
         """For each running deletion of the documents, the ids that it has yet to delete."""
         self._is_awaited = False
-        self._cursor: int | None = 0 if len(self._database) else None
-        """Where the scan of the database continues, or None if it has ended."""
-        self._scanned: list[bytes] = []
+        self._builds.end(self)
+        has_keys = len(self._database) and not self.is_dropped
+        self._build: Build | None = self._builds.begin(self, scans=True) if has_keys else None
         self._deadlines = FieldTable()
         """When each key with a TTL, or with fields that have one, must be read again."""
         self._expired_ms = 0
@@ -95,22 +95,40 @@ class Index:
         self._sweep: Iterator[bool] | None = None
         self._active[self] = None
 
-    def rebuild(self, schema: Schema) -> None:
-        """Starts again from the keys, after the schema or the whole database has changed."""
-        self._replace(Contents(schema), "The index was altered or its keys were replaced during the query")
+    def _use_schema(self) -> None:
+        self.schema = self.contents.schema
+        self._identifiers = [field.identifier for field in self.contents.indexed]
+        self._filter, self._key_bytes = self.schema.filter, KEY_BYTES
+        if self._filter is not None:
+            self._identifiers += self._filter.identifiers
+            self._key_bytes += len(self._filter.text)
+        self._paths = JsonPaths(self._identifiers) if self.schema.is_json else None
+
+    def alter(self, schema: Schema) -> None:
+        """Takes a schema with more fields. Queries on the other fields go on while those are indexed."""
+        self.contents.extend(schema)
+        self._use_schema()
+        if self.contents.additions:
+            self._build = self._builds.begin(self, scans=False)
+        self._active[self] = None
+
+    def rebuild(self) -> None:
+        """Starts again from the keys, after the whole database has changed."""
+        self._replace("The keys of the index were replaced during the query")
 
     def drop(self) -> None:
         self.is_dropped = True
-        self._replace(Contents(self.schema), DROPPED)
+        self._replace(DROPPED)
 
-    def _replace(self, contents: Contents, error: str) -> None:
+    def _replace(self, error: str) -> None:
         while self._held:
             self._held[0].fail(error)
         old, steps = (
             self.contents,
             chain(self._sweep or (), self.contents.free_all(), _freed(self._deadlines)),
         )
-        self._reset(contents)
+        self._old_failures += old.failures.count
+        self._reset(Contents(self.schema))
         if old.keys or old.rejected:
             self._environment.lazy_free.add_steps(steps)
 
@@ -123,36 +141,58 @@ class Index:
             + sum(self._deadlines.allocations()[1:])
         )
 
+    def documents(self) -> int:
+        return len(self.contents.live) - len(self.contents.hidden)
+
+    def failures(self) -> int:
+        """Counts the values that could not be indexed, also before the keys were last replaced."""
+        return self._old_failures + self.contents.failures.count
+
     # Queries
 
     def is_building(self) -> bool:
-        return self._cursor is not None or bool(self._scanned)
+        return self._build is not None
 
-    def progress(self) -> float:
-        """Returns the share of the slots that the build has covered."""
-        if self._scanned:
-            return key_slot(self._scanned[0]) / SLOTS
-        return 1.0 if self._cursor is None else self._cursor % SLOTS / SLOTS
+    def progress(self) -> tuple[int, int]:
+        """Returns the documents that are done, and all of them. The two are equal only without a build."""
+        build = self._build
+        if build is None:
+            return len(self.contents.live), len(self.contents.live)
+        left = len(self._database) if build.is_scanning else len(build.keys)
+        if self.contents.additions:
+            left += len(self.contents.additions[-1][1])
+        return build.done, build.done + max(1, left)
 
-    def catch_up(self, *, builds: bool = True) -> Steps[None]:
-        """Indexes all writes so far. Unless it `builds`, it does not wait for the scan of the older keys."""
-        while not self.is_dropped and (self._is_stale() or self.is_building()):
-            self._step()
-            if not (self._is_stale() or (builds and self.is_building())):
-                break
-            self._is_awaited = True  # Writes now do their own indexing, or they could keep the query waiting.
-            yield
-        self._is_awaited = False
+    def awaits_build(self, *, new_fields: bool = False) -> bool:
+        """Whether the index lacks some keys or, with `new_fields`, some values of the fields of FT.ALTER."""
+        build = self._build
+        return build is not None and (new_fields or build.is_scanning or bool(build.keys))
+
+    def is_current(self) -> bool:
+        return self._build is None and not self._is_stale()
+
+    def catch_up(self, *, builds: bool = True, new_fields: bool = False) -> Steps[None]:
+        """Indexes all writes so far. If it `builds`, it also waits as awaits_build() says."""
+        try:
+            while not self.is_dropped and (self._is_stale() or self.awaits_build(new_fields=new_fields)):
+                self._step(builds=self.awaits_build(new_fields=new_fields))
+                if not (self._is_stale() or (builds and self.awaits_build(new_fields=new_fields))):
+                    break
+                # Writes now do their own indexing, or they could keep the query waiting.
+                self._is_awaited = True
+                yield
+        finally:
+            self._is_awaited = False
 
     def snapshot(self) -> Snapshot:
         """Returns the present documents. It does at once whatever catch_up() has not done."""
         if self.is_dropped:
             raise CommandError(DROPPED)
-        while self._is_stale() or self.is_building():
+        while self._is_stale() or self.awaits_build():
             self._step()
             handle_signals()
         self.uses += 1
-        return Snapshot(self.contents, self._database, self._held)
+        return Snapshot(self.contents, self._database, self._held, Budget(self._environment.query_memory))
 
     def keys_to_delete(self) -> Generator[list[bytes], None, None]:
         """Yields the documents' keys in batches, of which the first is empty. It leaves out each key that is
@@ -166,9 +206,7 @@ class Index:
             yield []
             while ids:
                 if contents is not self.contents:
-                    raise CommandError(
-                        "The index was dropped, altered or reloaded before all documents were deleted"
-                    )
+                    raise CommandError("The index was dropped or reloaded before all documents were deleted")
                 batch = list(islice(ids, DELETED_KEYS))
                 ids.remove_range(0, batch[-1] + 1)
                 yield [contents.keys[id_] for id_ in batch]
@@ -180,6 +218,10 @@ class Index:
         return id_ is not None and bool([1 for ids in self.deletions if id_ in ids])
 
     # Indexing
+
+    def is_document(self, key: bytes) -> bool:
+        entry = self._database.stored(key)
+        return entry is not None and isinstance(entry.value, Hash if self._paths is None else Document)
 
     def before_write(self, key: bytes) -> None:
         dirty = self._dirty
@@ -200,43 +242,52 @@ class Index:
             for ids in self.deletions:
                 ids.discard(id_)
             if self._held:
-                keep_value(self._held, self._database, key, id_, self._environment.near_limit_bytes())
+                keep_value(self._held, self._database, key, id_)
 
     def has_work(self) -> bool:
-        return self._is_stale() or self.is_building() or (self._sweep is None and self._sweeps_due(1) > 0)
+        can_build = self.awaits_build() or (self.is_building() and self._may_complete())
+        if can_build and not self._builds.is_paused:
+            return True
+        return self._is_stale() or (self._sweep is None and self._sweeps_due(1) > 0)
 
     def idle_until_ms(self) -> int:
         """Returns when there may next be work without a write or a shortage of memory, or 0 for any time."""
-        if self._held or self.deletions or self._sweep is not None or self.has_work():
+        if self._held or self.deletions or self._sweep is not None or self.is_building() or self.has_work():
             return 0
         return self._deadlines.next_ms() or END_OF_TIME_MS
 
     def work(self) -> None:
         """Does one step of background work."""
-        self._step()
+        self._step(builds=not self._builds.is_paused)
         self._collect(1)
 
     def _is_stale(self) -> bool:
         now_ms = self._database.clock.now_ms
         return bool(self._dirty) or 0 < self._deadlines.next_ms() <= now_ms or now_ms < self._expired_ms
 
-    def _step(self) -> None:
+    def _step(self, *, builds: bool = True) -> None:
         self._active[self] = None
         if self._database.clock.now_ms < self._expired_ms:  # The clock went back, which revives keys.
-            self._cursor = self._expired_ms = 0
+            self._expired_ms, self._build = 0, self._builds.begin(self, scans=True)
         self._index_changes()
-        if self.is_building():
-            self._build()
+        if builds and (build := self._build) is not None and self._environment.make_room():
+            self._continue(build)
 
-    def _build(self) -> None:
-        began_ns = self._database.clock.stopwatch_ns()
-        if not self._scanned and self._cursor is not None:
-            cursor, keys = self._database.scan(self._cursor, SCAN_KEYS)
-            self._cursor = cursor or None
-            self._scanned = [key for key in keys if key.startswith(self.schema.prefixes)]
-        budget = STEP_BYTES
-        while self._scanned and budget > 0:
-            budget -= self._update(self._scanned.pop())
+    def _continue(self, build: Build) -> None:
+        began_ns, budget = self._database.clock.stopwatch_ns(), STEP_BYTES
+        if build.is_scanning:
+            self._builds.scan()
+        if not build.is_scanning:
+            while build.keys and budget > 0:
+                budget -= self._update(build.keys.pop())
+                build.done += 1
+            additions, keys = self.contents.additions, self.contents.keys
+            while additions and budget > 0 and self._may_complete():
+                budget -= self._update(keys[additions[-1][1].min()])
+                build.done += 1
+            if not (build.keys or additions):
+                self._builds.end(self)
+                self._build = None
         self.indexing_ns += self._database.clock.stopwatch_ns() - began_ns
 
     def _index_changes(self) -> None:
@@ -255,12 +306,18 @@ class Index:
         contents = self.contents
         try:
             values = self._read(key)
+            if values is not None and self._filter is not None:
+                count = len(contents.indexed)
+                # Redis indexes a key whose filter fails when it is written or loaded.
+                values = None if self._filter.accepts(key, values[count:]) is False else values[:count]
             if values is None:
                 self._remove(key)
-                return KEY_BYTES
+                return self._key_bytes
             data = marshal.dumps(values, 2)  # In later versions, the result depends on reference counts.
             digest, id_ = xxh3_64_intdigest(data), contents.ids.get(key)
-            if id_ is None or contents.digests[id_] != digest:
+            if id_ is None or not (
+                contents.digests[id_] == digest or self._complete(id_, values, digest, KEY_BYTES + len(data))
+            ):
                 if id_ is not None:
                     self._remove(key)
                 id_ = contents.add(key, values, digest, KEY_BYTES + len(data))
@@ -276,14 +333,34 @@ class Index:
                 contents.hidden.add(id_)
             else:
                 contents.hidden.discard(id_)
-        return KEY_BYTES + len(data)
+        return self._key_bytes + len(data)
+
+    def _complete(self, id_: int, values: list[Any], digest: int, size_bytes: int) -> bool:
+        """Adds the fields of FT.ALTER if the document's other values are the same. Returns whether it did."""
+        contents = self.contents
+        if not (contents.additions and self._may_complete()):
+            return False
+        held = marshal.dumps(values[: contents.values_held(id_)], 2)
+        is_unchanged = xxh3_64_intdigest(held) == contents.digests[id_]
+        return is_unchanged and contents.complete(id_, values, digest, size_bytes)
+
+    def _may_complete(self) -> bool:
+        """A query from before FT.ALTER would find the words of a new TEXT field in only some documents."""
+        return not [1 for each in self._held if each.schema is not self.schema]
 
     def _remove(self, key: bytes) -> None:
         self._keep(key)
         self.contents.remove(key)
 
+    def may_delete(self, key: bytes) -> bool:
+        """DD spares a key whose filter fails, which need not be a document in Redis."""
+        values = None if self._filter is None else self._read(key)
+        if values is None or self._filter is None:
+            return True
+        return self._filter.accepts(key, values[len(self.contents.indexed) :]) is not None
+
     def _read(self, key: bytes) -> list[Any] | None:
-        """Returns a key's values for the indexed fields, or None if it is no document. Sets its deadline."""
+        """Returns a key's values for `_identifiers`, or None if it is no document. Sets its deadline."""
         deadlines = self._deadlines
         if deadlines.count and (at := deadlines.find(key)) >= 0:
             deadlines.remove_at(at)
@@ -328,7 +405,7 @@ class Index:
         dead = len(self.contents.dead)
         if not dead:
             return 0
-        if self._environment.near_limit_bytes():
+        if self._environment.is_near_limit():
             enough = self.contents.live_bytes // DEAD_SHARE_NEAR_LIMIT + 1
         elif self.deletions:  # The whole index is about to be freed.
             return 0

@@ -10,7 +10,6 @@ from starling.cluster.search.query.tree import (
     FieldNode,
     Nearest,
     Node,
-    Pattern,
     Range,
     Tags,
     VectorRange,
@@ -18,7 +17,7 @@ from starling.cluster.search.query.tree import (
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.integers import parse_integer
 
-_METERS = {b"m": 1.0, b"km": 1000.0, b"mi": 1609.34, b"ft": 0.3048}
+METERS = {b"m": 1.0, b"km": 1000.0, b"mi": 1609.34, b"ft": 0.3048}
 _SHAPE_OPERATORS = (b"WITHIN", b"CONTAINS", b"INTERSECTS", b"DISJOINT")
 _TAG_KINDS = VALUE_KINDS | PATTERN_KINDS
 _LONGITUDE_MAX, _LATITUDE_MAX = 180, 90
@@ -47,13 +46,13 @@ def _bound(text: bytes, inward: float) -> float:
 
 def circle_of(name: bytes, numbers: list[bytes], unit: bytes) -> Circle:
     longitude, latitude, radius = map(number_of, numbers)
-    if unit.lower() not in _METERS:
+    if unit.lower() not in METERS:
         raise CommandError("Invalid GeoFilter unit")
     if not (abs(longitude) <= _LONGITUDE_MAX and abs(latitude) <= _LATITUDE_MAX):
         raise CommandError("Invalid GeoFilter lat/lon")
     if not radius > 0:
         raise CommandError("Invalid GeoFilter radius")
-    return Circle(name, longitude, latitude, radius * _METERS[unit.lower()])
+    return Circle(name, longitude, latitude, radius * METERS[unit.lower()])
 
 
 def _number(tokens: Tokens) -> bytes:
@@ -81,7 +80,13 @@ def parse_comparison(tokens: Tokens, name: bytes, operator: bytes) -> Range:
     if tokens.kind == "(":
         raise tokens.error()
     end = _number(tokens) if operator.endswith(b"=") else b"(" + _number(tokens)
-    return range_of(name, b"-inf" if b"<" in operator else end, b"inf" if b">" in operator else end)
+    return _range(tokens, name, b"-inf" if b"<" in operator else end, b"inf" if b">" in operator else end)
+
+
+def _range(tokens: Tokens, name: bytes, low: bytes, high: bytes) -> Range:
+    node = range_of(name, low, high)
+    tokens.note(node, "ends", (low, high))
+    return node
 
 
 def parse_brackets(tokens: Tokens, name: bytes) -> FieldNode:
@@ -92,10 +97,12 @@ def parse_brackets(tokens: Tokens, name: bytes) -> FieldNode:
     is_single = tokens.kind == "]" and not tokens.is_legacy and not first.startswith(b"(")
     second = first if is_single else _number(tokens)
     if tokens.skip("]"):
-        return range_of(name, first, second)
+        return _range(tokens, name, first, second)
     radius, unit = _number(tokens), tokens.value()
     tokens.take("]")
-    return circle_of(name, [first, second, radius], unit)
+    circle = circle_of(name, [first, second, radius], unit)
+    tokens.note(circle, "unit", unit)
+    return circle
 
 
 def _vector_range(tokens: Tokens, name: bytes) -> VectorRange:
@@ -104,7 +111,7 @@ def _vector_range(tokens: Tokens, name: bytes) -> VectorRange:
         raise error_with(b"The GEOSHAPE operator %s is not supported", operator)
     start = tokens.at
     tokens.take("word")
-    text, vector = _number(tokens), tokens.blob()
+    text, (written, vector) = _number(tokens), tokens.blob()
     tokens.take("]")
     if operator != b"VECTOR_RANGE":
         tokens.at = start
@@ -116,7 +123,9 @@ def _vector_range(tokens: Tokens, name: bytes) -> VectorRange:
         raise CommandError(
             f"Error parsing vector similarity query: negative radius ({radius:g}) given in a range query"
         )
-    return VectorRange(name, vector, {}, b"", radius)
+    node = VectorRange(name, vector, {}, b"", radius)
+    tokens.note(node, "blob", written)
+    return node
 
 
 def parse_nearest(tokens: Tokens, child: Node) -> Nearest:
@@ -130,17 +139,21 @@ def parse_nearest(tokens: Tokens, child: Node) -> Nearest:
     count = parse_integer(text.lstrip(b"0") or text[:1])
     if count is None or count < 0:
         raise error_with(b"Invalid numeric value (%s) for parameter `%s`", text, written.lstrip(b"$"))
-    node = Nearest(tokens.name(), tokens.blob(), {}, b"", count, child)
+    name, (written, vector) = tokens.name(), tokens.blob()
+    node = Nearest(name, vector, {}, b"", count, child)
+    tokens.note(node, "blob", written)
     while not tokens.skip("]"):
-        option = tokens.take("word")[0].upper()
-        set_vector_option(node, b"YIELD_DISTANCE_AS" if option == b"AS" else option, tokens.value())
+        option = tokens.take("word")[0]
+        set_vector_option(tokens, node, option, tokens.value())
     return node
 
 
-def set_vector_option(node: Nearest | VectorRange, option: bytes, value: bytes) -> None:
+def set_vector_option(tokens: Tokens, node: Nearest | VectorRange, name: bytes, value: bytes) -> None:
+    option = name.upper()
+    tokens.note(node, option, name)
     if option in node.options:
         raise CommandError("Error parsing vector similarity parameters: Parameter was specified twice")
-    if option != b"YIELD_DISTANCE_AS":
+    if option not in (b"AS", b"YIELD_DISTANCE_AS"):
         node.options[option] = value
     elif node.distance_name:
         raise error_with(
@@ -154,7 +167,7 @@ def parse_tags(tokens: Tokens, name: bytes) -> Tags:
     """Parses what follows `@name:{`."""
     patterns = []
     while True:
-        patterns.append(tokens.pattern() if tokens.kind in PATTERN_KINDS else Pattern(tokens.tag()))
+        patterns.append(tokens.pattern() if tokens.kind in PATTERN_KINDS else tokens.tag())
         if tokens.skip("|"):
             continue
         if not tokens.is_legacy:

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from starling.cluster.search.ranking.scoring import SCORERS
+import re
+from typing import Any
+
 from starling.cluster.search.words import LANGUAGES
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
+from starling.cluster.spec.search_directives import UNLIMITED
 from starling.cluster.store.values.integers import parse_integer
 
+SCORERS = ("BM25STD", "BM25", "TFIDF", "TFIDF.DOCNORM", "DISMAX", "DOCSCORE", "BM25STD.TANH", "HAMMING")
+"""The first is the default."""
 DIALECT_MAX = 4
+LIMITS = b"_LIMITS"
+"""An internal first option, with which a node passes on its settings."""
+_THREE_NUMBERS = re.compile(rb"\d{1,10} \d{1,10} \d{1,10}")
 _ABSENT = b"Expected an argument, but none provided"
 
 
@@ -23,6 +31,10 @@ class QueryOptions:
         self.in_keys: list[bytes] | None = None
         self.in_fields: tuple[bytes, ...] | None = None
         self.slop: int | None = None
+        self.max_results: int | None = None
+        self.min_prefix, self.max_expansions = 1, UNLIMITED
+        self.notes: dict[tuple[object, str | bytes], Any] | None = None
+        """For FT.EXPLAIN, the parser adds how each part of the tree was written."""
 
     def take(self, args: list[bytes], at: int) -> int:
         """Reads the option at a position, and returns the next position. Returns `at` for another option."""
@@ -56,6 +68,8 @@ class QueryOptions:
         elif option == b"SLOP":
             slop = integer_after(args, at)
             self.slop = slop if slop >= 0 else None
+        elif at == 0 and args[0] == LIMITS and _THREE_NUMBERS.fullmatch(value_after(args, 0)):
+            self.max_results, self.min_prefix, self.max_expansions = map(int, args[1].split())
         elif option == b"VERBATIM":
             self.is_verbatim = True
             return at + 1

@@ -4,7 +4,7 @@ from starling.cluster.search.query.conditions cimport parse_brackets, parse_tags
 from starling.cluster.search.query.options cimport QueryOptions
 from starling.cluster.search.query.tokens cimport Tokens
 from starling.cluster.search.query.tree cimport And, Or, Pattern, Tags, Term
-from starling.cluster.search.words cimport folded
+from starling.cluster.search.words cimport folded_words
 
 cdef dict _POWERS, _LEGACY_POWERS, _KINDS
 
@@ -20,7 +20,7 @@ cdef class _Parser:
     cdef dict powers, fields
     cdef Py_ssize_t depth, field_at
     cdef tuple scope
-    cdef bint is_scoped
+    cdef bint is_scoped, is_explaining
     cdef set closed, phrases
     cdef list vectors, terms
 

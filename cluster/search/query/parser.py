@@ -7,7 +7,7 @@ matches nothing if its field is unknown, not indexed, or of another type.
 from __future__ import annotations
 
 from collections.abc import Collection
-from math import inf
+from math import inf, isnan
 
 from starling.cluster.search.query.conditions import (
     number_of,
@@ -20,6 +20,7 @@ from starling.cluster.search.query.conditions import (
 from starling.cluster.search.query.options import QueryOptions
 from starling.cluster.search.query.tokens import PATTERN_KINDS, VALUE_KINDS, Tokens, error_with, unescaped
 from starling.cluster.search.query.tree import (
+    VAMANA_ATTRIBUTES,
     And,
     Circle,
     Everything,
@@ -37,7 +38,7 @@ from starling.cluster.search.query.tree import (
     VectorRange,
 )
 from starling.cluster.search.schema import Field, Schema
-from starling.cluster.search.words import DEFAULT_STOPWORDS, folded
+from starling.cluster.search.words import folded_words
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.integers import parse_integer
 
@@ -56,7 +57,9 @@ _POWERS = {
 _LEGACY_POWERS = {**dict.fromkeys(_POWERS, _AND), "~": 1, "-": 2, '"': 2, "|": _LEGACY_OR}
 
 _KINDS = {Tags: "TAG", Range: "NUMERIC", Circle: "GEO", VectorRange: "VECTOR", Nearest: "VECTOR"}
-_VECTOR_ATTRIBUTES = (b"yield_distance_as", b"ef_runtime", b"epsilon", b"hybrid_policy", b"batch_size")
+_VECTOR_ATTRIBUTES = (
+    b"YIELD_DISTANCE_AS", b"EF_RUNTIME", b"EPSILON", b"HYBRID_POLICY", b"BATCH_SIZE", *VAMANA_ATTRIBUTES,
+)  # fmt: skip
 _BOOLEANS = {b"true": True, b"1": True, b"false": False, b"0": False}
 _NEEDS_INDEXEMPTY = "Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
 
@@ -70,8 +73,10 @@ class _Parser:
         self.tokens = Tokens(text, options)
         self.schema = schema
         self.options = options
+        # FT.EXPLAIN shows the conditions that cannot match too.
+        self.is_explaining = options.notes is not None
         self.powers = _LEGACY_POWERS if self.tokens.is_legacy else _POWERS
-        self.fields = {field.name: field for field in schema.fields}
+        self.fields = schema.by_name
         self.depth = 0
         # The TEXT fields that a word is looked for in, and whether `@name:` chose them.
         self.scope: tuple[bytes, ...] | None = None
@@ -205,6 +210,8 @@ class _Parser:
         node = self.expression(_AND)
         self.scope, self.is_scoped = outer
         self.closed.add(node)
+        if (notes := self.options.notes) is not None:
+            notes[node, "scope"] = set(names).intersection(notes.get((node, "scope"), names))
         return node
 
     def comparison(self) -> Node:
@@ -216,11 +223,11 @@ class _Parser:
         tokens = self.tokens
         tokens.take("(")
         self.field_at = tokens.at
-        field = self.fields.get(tokens.name())
+        field = self.fields.get(name := tokens.name())
         tokens.take(")")
         if field and "INDEXMISSING" not in field.flags:
             raise error_with(b"'ismissing' requires field '%s' to be defined with 'INDEXMISSING'", field.name)
-        return Missing(field.name) if field else Or([])
+        return Missing(name) if field or self.is_explaining else Or([])
 
     def indexed(self, name: bytes, kind: str) -> Field | None:
         field = self.fields.get(name)
@@ -228,7 +235,7 @@ class _Parser:
 
     def checked(self, node: FieldNode) -> Node:
         if self.indexed(node.name, _KINDS[type(node)]) is None:
-            return Or([])
+            return node if self.is_explaining else Or([])
         for pattern in node.patterns if type(node) is Tags else ():
             if not pattern.text:
                 self.check_empty(pattern, (node.name,))
@@ -243,8 +250,8 @@ class _Parser:
         self.scope = tuple({name: None for name in names if name in outer and self.indexed(name, "TEXT")})
 
     def is_stopword(self, word: bytes) -> bool:
-        stopwords = DEFAULT_STOPWORDS if self.schema.stopwords is None else self.schema.stopwords
-        return folded(word) in stopwords and not self.options.keeps_stopwords
+        is_listed = folded_words(word, self.schema.is_turkish) in self.schema.folded_stopwords
+        return is_listed and not self.options.keeps_stopwords
 
     def word(self) -> Node | None:
         tokens = self.tokens
@@ -255,7 +262,10 @@ class _Parser:
             if word == b"_" or self.is_stopword(word):
                 return None
         language = None if self.options.is_verbatim else self.options.language or self.schema.language
-        return self.term(Pattern(word), language)
+        node = self.term(Pattern(word), language)
+        if self.is_explaining and kind != "word" and not (tokens.is_legacy or isnan(number_of(word))):
+            tokens.note(node, "number", value=True)
+        return node
 
     def legacy_words(self) -> Node | None:
         """In dialect 1, a run of words is one operand. It ends at a stopword, or a number after two."""
@@ -268,7 +278,7 @@ class _Parser:
         return node
 
     def term(self, pattern: Pattern, language: str | None = None) -> Node:
-        if self.scope == ():
+        if self.scope == () and not self.is_explaining:
             return Or([])
         if self.scope and not pattern.text:
             self.check_empty(pattern, self.scope)
@@ -287,16 +297,20 @@ class _Parser:
         word = self.tokens.value()
         for _ in range(distance):
             self.tokens.take("%")
-        return self.term(Pattern(word, "fuzzy", distance))
+        return self.term(Pattern(word, "fuzzy", distance, self.options.max_expansions))
 
     def phrase(self) -> Node:
         """Stopwords have no position in a document, so a phrase must leave them out to match its own text."""
+        is_legacy = self.tokens.is_legacy
         terms = [self.term(Pattern(word)) for word in self.tokens.phrase() if not self.is_stopword(word)]
-        if len(terms) <= 1:
-            return terms[0] if terms else Or([])
+        if not terms:
+            return Or([])
+        if len(terms) == 1 and not (self.is_explaining and self.terms[-1].pattern.text and not is_legacy):
+            return terms[0]
         node = And(terms, slop=0, is_in_order=True)
         self.closed.add(node)
         self.phrases.add(node)
+        self.tokens.note(node, "phrase", value=True)
         return node
 
     def attributes(self, node: Node | None) -> None:
@@ -309,15 +323,16 @@ class _Parser:
                 name = tokens.take("param")[0][1:]
                 tokens.take(":")
                 value = tokens.value()
-                if node and not self.set_attribute(node, name.lower(), value):
+                if node and not self.set_attribute(node, name, value):
                     raise error_with(b"Invalid value (%s) for `%s`", value, name)
                 if not tokens.skip(";"):
                     break
             tokens.take("}")
             self.closed.add(node)
 
-    def set_attribute(self, node: Node, name: bytes, value: bytes) -> bool:
+    def set_attribute(self, node: Node, written: bytes, value: bytes) -> bool:
         """Returns whether the value is valid."""
+        name = written.lower()
         group = node if type(node) is And and node not in self.phrases else None
         flag = _BOOLEANS.get(value.lower())
         if name == b"weight":
@@ -325,10 +340,12 @@ class _Parser:
             return 0 <= node.weight < inf
         if name == b"slop":
             slop = parse_integer(value)
+            self.tokens.note(node, "slop", slop)
             if group and slop is not None and slop >= 0:
                 group.slop = min(slop, _ANY_SLOP)
             return slop is not None and slop >= -1
         if name == b"inorder":
+            self.tokens.note(node, "inorder", flag)
             if group and flag:
                 group.is_in_order = True
                 group.slop = _ANY_SLOP if group.slop is None else group.slop
@@ -337,7 +354,7 @@ class _Parser:
             if flag:
                 raise CommandError("The attribute $phonetic is not supported")
             return flag is not None
-        if name not in _VECTOR_ATTRIBUTES or not isinstance(node, Nearest | VectorRange):
+        if name.upper() not in _VECTOR_ATTRIBUTES or not isinstance(node, Nearest | VectorRange):
             raise error_with(b"Invalid attribute %s", name)
-        set_vector_option(node, name.upper(), value)
+        set_vector_option(self.tokens, node, written, value)
         return True

@@ -1,5 +1,7 @@
 cimport cython
 
+from starling.cluster.search.query.options cimport QueryOptions
+
 cdef object _TOKEN, _LEGACY_TOKEN
 cdef dict _PUNCTUATION
 
@@ -11,17 +13,18 @@ cpdef bytes unescaped(bytes text)
 cdef class Tokens:
     cdef Py_ssize_t _bytes, _count, at
     cdef list _kinds, _matches
-    cdef dict _params
+    cdef QueryOptions _options
     cdef bint is_legacy
     cdef str kind
 
     cdef _charge(self, Py_ssize_t size_bytes, Py_ssize_t count)
+    cdef note(self, object part, object name, object value)
     cdef bytes peek(self)
     cdef str kind_after(self, Py_ssize_t count)
     cdef bint skip(self, str kind) except -1
     cdef object take(self, str kind)
     cdef bytes name(self)
     cdef bytes value(self)
-    cdef bytes tag(self)
+    cdef object tag(self)
     cdef bytes _resolved(self, bytes text)
     cdef bytes _param(self, bytes text)

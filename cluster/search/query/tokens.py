@@ -67,11 +67,11 @@ def error_with(message: bytes, *values: bytes) -> CommandError:
 class Tokens:
     """A position in a query. `kind` is that of the next token, or "end"."""
 
-    __slots__ = ("_bytes", "_count", "_kinds", "_matches", "_params", "at", "is_legacy", "kind")
+    __slots__ = ("_bytes", "_count", "_kinds", "_matches", "_options", "at", "is_legacy", "kind")
 
     def __init__(self, text: bytes, options: QueryOptions) -> None:
         self.is_legacy = options.dialect == 1
-        self._params = options.params
+        self._options = options
         scanner = (_LEGACY_TOKEN if self.is_legacy else _TOKEN).finditer(text, 0, QUERY_BYTES_MAX)
         self._matches = list(islice(scanner, TOKENS_MAX + 1))
         self._bytes = self._count = 0
@@ -101,6 +101,10 @@ class Tokens:
                 break
         return error_with(b"%s at offset %s near %s", message, b"%d" % seen[-1].start(), near)
 
+    def note(self, part: object, name: str | bytes, value: object) -> None:
+        if self._options.notes is not None:
+            self._options.notes[part, name] = value
+
     def peek(self) -> bytes:
         return self._matches[self.at][0]
 
@@ -125,8 +129,10 @@ class Tokens:
     def name(self) -> bytes:
         return unescaped(self.take("field")["field"])
 
-    def blob(self) -> bytes:
-        return self._param(self.take("param")[0])
+    def blob(self) -> tuple[bytes, bytes]:
+        """Takes a parameter, and returns it as written and its value."""
+        written = self.take("param")[0]
+        return written, self._param(written)
 
     def value(self) -> bytes:
         """Takes a word, a number or a parameter."""
@@ -134,14 +140,16 @@ class Tokens:
             raise self.error()
         return unescaped(self._resolved(self.take(self.kind)[0]))
 
-    def tag(self) -> bytes:
+    def tag(self) -> Pattern:
         """Takes a run of values, which may be quoted, and joins them with single spaces."""
         words: list[bytes] = []
         while self.kind in VALUE_KINDS or self.kind == "quoted":
-            words.append(unescaped(self._resolved(self.take(self.kind)[0])))
+            words.append(self._resolved(self.take(self.kind)[0]))
         if not words:
             raise self.error()
-        return b" ".join(words)
+        pattern = Pattern(b" ".join([unescaped(word) for word in words]))
+        self.note(pattern, "words", words)
+        return pattern
 
     def phrase(self) -> list[bytes]:
         """Takes the words between quotes. Empty quotes stand for the empty word."""
@@ -158,12 +166,13 @@ class Tokens:
 
     def pattern(self) -> Pattern:
         """Takes a token of PATTERN_KINDS. A wildcard keeps its escapes, which make `*` and `?` literal."""
-        kind = self.kind
+        kind, limit = self.kind, self._options.max_expansions
         match = self.take(kind)
         if kind == "wildcard":
             text = match[kind][1:-1]
-            return Pattern(self._resolved(text) if text.startswith(b"$") else text, kind)
-        return Pattern(unescaped(self._resolved(match["suffix"] or match[0][:-1])), kind)
+            return Pattern(self._resolved(text) if text.startswith(b"$") else text, kind, 0, limit)
+        text = unescaped(self._resolved(match["suffix"] or match[0][:-1]))
+        return Pattern(text, kind, 0, 0 if 0 < len(text) < self._options.min_prefix else limit)
 
     def _resolved(self, text: bytes) -> bytes:
         if text[0] not in b"$\"'":
@@ -178,7 +187,7 @@ class Tokens:
         if self.is_legacy:
             self.at -= 1
             raise self.error()
-        value = self._params.get(text[1:])
+        value = self._options.params.get(text[1:])
         if value is None:
             raise error_with(b"No such parameter `%s`", text[1:])
         return value

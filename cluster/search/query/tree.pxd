@@ -23,7 +23,7 @@ cdef class Optional(Node):
 
 
 cdef class Pattern:
-    cdef readonly object text, kind, distance
+    cdef readonly object text, kind, distance, limit
 
 
 cdef class Term(Node):

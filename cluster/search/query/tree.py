@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from starling.cluster.spec.search_directives import UNLIMITED
+
+VAMANA_ATTRIBUTES = (b"SEARCH_WINDOW_SIZE", b"USE_SEARCH_HISTORY", b"SEARCH_BUFFER_CAPACITY")
+
 
 class Node:
     def __init__(self) -> None:
@@ -43,10 +47,16 @@ class Optional(Node):
 
 
 class Pattern:
-    """A word or tag. `kind` is exact, prefix, suffix, infix, wildcard or fuzzy, which has a `distance`."""
+    """A word or tag. `kind` is exact, prefix, suffix, infix, wildcard or fuzzy, which has a `distance`.
 
-    def __init__(self, text: bytes, kind: str = "exact", distance: int = 0) -> None:
-        self.text, self.kind, self.distance = text, kind, distance
+    It matches at most `limit` words of a field.
+    """
+
+    def __init__(self, text: bytes, kind: str = "exact", distance: int = 0, limit: int = UNLIMITED) -> None:
+        self.text, self.kind, self.distance, self.limit = text, kind, distance, limit
+
+    def with_text(self, text: bytes) -> Pattern:
+        return Pattern(text, self.kind, self.distance, self.limit)
 
 
 class Term(Node):

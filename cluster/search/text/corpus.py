@@ -1,14 +1,16 @@
 """What the TEXT fields of an index share: the vocabulary, and the sequence and length of each document.
 
-occurrences.py describes sequences and summaries.
+occurrences.py describes sequences.
 """
 
 from __future__ import annotations
 
+from array import array
+
 from pyroaring import BitMap
 
-from starling.cluster.search.bitmaps import bitmap_of, united
-from starling.cluster.search.steps import Steps
+from starling.cluster.search.bitmaps import bitmap_of, sum_at, united
+from starling.cluster.search.steps import Steps, interruptible
 from starling.cluster.search.text.occurrences import GAP, Part, Reader, Section
 from starling.cluster.search.text.terms import Terms
 from starling.cluster.search.text.vocabulary import Vocabulary
@@ -17,26 +19,24 @@ from starling.cluster.store.values.signals import handle_signals
 
 _IDS_PER_STEP = 2000
 _SEQUENCE_BYTES = 41
-_ID_BYTES = 21
+_ID_BYTES = 25
 
 
 class Corpus:
     def __init__(self, language: str, stopwords: frozenset[bytes]) -> None:
         self.vocabulary = Vocabulary(language)
-        self._stopwords = stopwords
+        self._stopwords, self._is_turkish = stopwords, language == "turkish"
         self._sections: dict[int, Section] = {}
         self._terms: dict[int, Terms] = {}
         """Both by the field's number."""
         self._sequences: list[bytes] = []
         self._sequence_bytes = 0
-        self._lengths: list[int] = []
-        self._summaries = bytearray()
-        self._seen_in = bytearray(4096)
-        """By a number's low bits, the low bits of the last id that had it. A clash only weakens a summary."""
-        self._top_frequencies: list[int] = []
-        """By id. One is 0 or absent until a query needs it."""
+        self.lengths = array("d")
+        """By id, a document's words, each counted as often as its field's weight. The last may be absent."""
+        self._top_frequencies = array("d")
+        """By id too. One is 0 until a query needs it."""
         self._counted = BitMap()
-        self._counted_length = 0
+        self._counted_length = 0.0
 
     def add_field(self, section: Section, terms: Terms) -> int:
         number = self.vocabulary.new_number()
@@ -46,48 +46,52 @@ class Corpus:
     def add(self, field: int, id_: int, strings: list[bytes], keeps_empty: bool) -> None:
         while len(self._sequences) <= id_:
             self._sequences.append(b"")
-            self._lengths.append(0)
-            self._summaries += b"\0\0\0\0"
+            self.lengths.append(0)
+            self._top_frequencies.append(0)
         section, terms, before = self._sections[field], self._terms[field], self._sequences[id_]
         sequence, mark, count = bytearray(before), field, 0
+        counts: dict[bytes, int] = {}
         for string in strings:
             _append(sequence, mark)
             mark, start = GAP, 0
             while True:
                 handle_signals()
                 end = piece_end(string, start)
-                words = [b""] if keeps_empty and not string else words_of(string[start:end])
-                count += self._add_words(terms, id_, words, sequence, section.weight)
+                words = [b""] if keeps_empty and not string else words_of(string[start:end], self._is_turkish)
+                count += self._add_words(words, sequence, counts)
                 if end >= len(string):
                     break
                 start = end
+        for word in interruptible(list(counts)):
+            terms.add(word, id_, counts[word])
         added = len(sequence) - len(before)
         self._sequences[id_] = bytes(sequence)
         self._sequence_bytes += added if before else added + _SEQUENCE_BYTES
         length = count * section.weight
-        self._lengths[id_] += length
-        self._summaries[4 * id_] = min(self._lengths[id_], 255)
+        self.lengths[id_] += length
         self._counted.add(id_)
         self._counted_length += length
 
-    def _add_words(self, terms: Terms, id_: int, words: list[bytes], sequence: bytearray, weight: int) -> int:
+    def reopen(self, id_: int) -> None:
+        """Prepares add() for more fields of a document, after other documents have been added or queried."""
+        if id_ >= len(self._sequences):
+            return
+        self._top_frequencies[id_] = 0
+        if id_ not in self._counted:
+            self._counted.add(id_)
+            self._counted_length += self.lengths[id_]
+
+    def _add_words(self, words: list[bytes], sequence: bytearray, counts: dict[bytes, int]) -> int:
         """Returns how many of them are not stopwords."""
         numbers, count = self.vocabulary.numbers, 0
         for word in words:
             known = numbers.get(word)
             if known is None and word in self._stopwords:
                 continue
-            number = self.vocabulary.add(word) if known is None else known
-            terms.add(word, id_)
-            _append(sequence, number)
-            self._summarize(id_, number, weight)
+            _append(sequence, self.vocabulary.add(word) if known is None else known)
+            counts[word] = counts.get(word, 0) + 1
             count += 1
         return count
-
-    def _summarize(self, id_: int, number: int, weight: int) -> None:
-        if weight > 1 or self._seen_in[number & 0xFFF] == id_ & 0xFF:
-            self._summaries[4 * id_ + 1 + number % 24 // 8] |= 1 << number % 8
-        self._seen_in[number & 0xFFF] = id_ & 0xFF
 
     def sweep(self, dead: BitMap) -> Steps[None]:
         all_ids = dead.to_array()
@@ -99,42 +103,45 @@ class Corpus:
                 if id_ < len(self._sequences) and self._sequences[id_]:
                     self._sequence_bytes -= len(self._sequences[id_]) + _SEQUENCE_BYTES
                     self._sequences[id_] = b""
-                    self._lengths[id_] = 0
-                    self._summaries[4 * id_ : 4 * id_ + 4] = b"\0\0\0\0"
-                if id_ < len(self._top_frequencies):
-                    self._top_frequencies[id_] = 0
+                    self.lengths[id_] = self._top_frequencies[id_] = 0
             yield
 
     def release_word(self, word: bytes) -> None:
-        if not any(word in terms for terms in self._terms.values()):
+        if not any(word in terms.postings.by_word for terms in self._terms.values()):
             self.vocabulary.remove(word)
 
     def memory_bytes(self) -> int:
-        by_id = _ID_BYTES * len(self._sequences) + 8 * len(self._top_frequencies)
-        return self.vocabulary.memory_bytes() + self._sequence_bytes + by_id
+        return self.vocabulary.memory_bytes() + self._sequence_bytes + _ID_BYTES * len(self._sequences)
 
     def postings(self, words: tuple[bytes, ...], fields: tuple[bytes, ...] | None, is_stem: bool) -> BitMap:
-        """Like Terms.postings(), for any of the words in these fields, or in all."""
+        """Like Postings.get(), for any of the words in these fields, or in all."""
         found = []
         for number, section in self._sections.items():
             if (fields is None or section.name in fields) and (section.is_stemmed or not is_stem):
-                terms = self._terms[number]
-                found += [terms.postings(word) for word in words if word in terms]
+                postings = self._terms[number].postings
+                found += [postings.get(word) for word in words if word in postings.by_word]
         return united(found)
 
-    def reader(self) -> Reader:
-        return Reader(self._sequences, self._lengths, self._summaries, self._sections)
+    def frequencies(self, words: tuple[bytes, ...], is_stem: bool) -> list[tuple[BitMap, int]]:
+        """Like Terms.frequencies(), for all of the words in all fields."""
+        found = []
+        for number, section in self._sections.items():
+            terms = self._terms[number]
+            for word in words if section.is_stemmed or not is_stem else ():
+                if word in terms.postings.by_word:
+                    found += terms.frequencies(word, section.stem_weight if is_stem else section.weight)
+        return found
+
+    def reader(self, is_for_scores: bool) -> Reader:
+        stems, top_frequencies = self.vocabulary.stems, self._top_frequencies
+        return Reader(self._sequences, self.lengths, self._sections, stems, top_frequencies, is_for_scores)
 
     def watch(self, reader: Reader, words: tuple[bytes, ...], part: Part) -> None:
         for word in words:
             if number := self.vocabulary.numbers.get(word):
                 reader.watch(number, part)
 
-    def length(self, id_: int) -> int:
-        """Counts a document's words, each as often as its field's weight."""
-        return self._lengths[id_] if id_ < len(self._lengths) else 0
-
-    def total_length(self, live: BitMap) -> int:
+    def total_length(self, live: BitMap) -> float:
         """Takes time only for the documents that have left since the last call or sweep."""
         counted = self._counted
         if counted != live:
@@ -142,19 +149,8 @@ class Corpus:
             self._counted = bitmap_of(live)
         return self._counted_length
 
-    def _length_of(self, ids: BitMap) -> int:
-        total = 0
-        for id_ in ids.to_array():
-            total += self.length(id_)
-        return total
-
-    def top_frequency(self, id_: int, reader: Reader) -> int:
-        """Only TFIDF needs this, so writes do not compute it. The document must have words."""
-        if id_ >= len(self._top_frequencies):
-            self._top_frequencies += [0] * (id_ + 1 - len(self._top_frequencies))
-        if not self._top_frequencies[id_]:
-            self._top_frequencies[id_] = reader.top_frequency(id_, self.vocabulary.stems)
-        return self._top_frequencies[id_]
+    def _length_of(self, ids: BitMap) -> float:
+        return sum_at(self.lengths, ids.to_array())
 
 
 def _append(sequence: bytearray, number: int) -> None:

@@ -17,18 +17,14 @@ cdef class Section:
     cdef bint is_stemmed
 
 
-@cython.final
-@cython.no_gc
 cdef class Part:
     cdef readonly list children
-    cdef public Py_ssize_t needed, count, rank, words, bits
-    cdef public double weight, idf, common_idf
+    cdef public Py_ssize_t needed, rank
     cdef public tuple fields
     cdef public bint is_stem
     cdef public Part pattern
-    cdef object ids
+    cdef public object ids
     cdef list positions
-    cdef double frequency
     cdef Py_ssize_t seen_in, found_in
 
     @cython.locals(child=Part, count=Py_ssize_t)
@@ -40,17 +36,17 @@ cdef class Part:
 @cython.final
 @cython.no_gc
 cdef class Reader:
-    cdef list _sequences, _lengths
+    cdef list _sequences, _stems
+    cdef object _lengths, _top_frequencies
     cdef dict _wanted
-    cdef public object unbounded
-    cdef bytearray _filter, _summaries
-    cdef public bint needs_positions, is_for_scores
-    cdef Py_ssize_t watched, work, _positions, _fetched, hopeless_length, hopeful_bits
+    cdef bytearray _filter
+    cdef bint _is_for_scores
+    cdef readonly Py_ssize_t watched
+    cdef Py_ssize_t work, _positions, _fetched
 
     cpdef watch(self, Py_ssize_t number, Part part)
-    @cython.locals(data=Data, at=Py_ssize_t, frequent=int)
-    cdef bint is_hopeless(self, Py_ssize_t id_) except -1
-    @cython.locals(ahead=Py_ssize_t, id_=Py_ssize_t, sequence=bytes)
+    cdef double length(self, Py_ssize_t id_) except -1
+    @cython.locals(ahead=Py_ssize_t, sequence=bytes)
     cdef Py_ssize_t id_at(self, Ids ids, unsigned int at) except -1
     cdef bint ends_step(self) noexcept
     @cython.locals(
@@ -63,7 +59,8 @@ cdef class Reader:
     @cython.locals(sequence=bytes, data=Data, wanted=Data, size=Py_ssize_t, at=Py_ssize_t, distance=cython.longlong)
     cdef bint _may_have_pair(self, Py_ssize_t id_, long long reach) except -1
     @cython.locals(sequence=bytes, data=Data, at=Py_ssize_t, end=Py_ssize_t, section=Section, number=object)
-    cdef top_frequency(self, Py_ssize_t id_, list stems)
+    cdef _count_words(self, Py_ssize_t id_)
+    cdef double top_frequency(self, Py_ssize_t id_) except -1
     @cython.locals(pattern=Part, is_named=bint)
     cdef _note(self, Part part, Py_ssize_t id_, Section section, Py_ssize_t position)
 

@@ -1,17 +1,14 @@
-"""Finds how often and where a query's words occur in a document, for phrases and scores.
+"""Finds where a query's words occur in a document, for phrases and the scorers that use distances.
 
-Postings have only ids. Each document has a *sequence* instead: the number of each of its words. A number has
-its low 15 bits in two bytes, lowest first. If the 16th bit is set, two more bytes have the rest.
+Postings have no positions. Each document has a *sequence* instead: the number of each of its words.
+A number has its low 15 bits in two bytes, lowest first. If the 16th bit is set, two more bytes have the rest.
 A field's own number precedes its words, and GAP separates the strings of a JSON array.
-
-A *summary* of 4 bytes bounds a document's score without its sequence. The first byte has its length, up to
-255. In the others, bit `number % 24` is set if that word's frequency may be above 1.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import MutableSequence, Sequence
 from math import sqrt
 from typing import Any
 
@@ -50,15 +47,11 @@ _NO_SECTION = Section(b"", 0, is_stemmed=False)
 class Part:
     """A node of a query, with its state for the current document. It matches if `needed` children do."""
 
-    def __init__(self, children: list[Part], needed: int, weight: float) -> None:
-        self.children = children
+    def __init__(self, needed: int) -> None:
+        self.children: list[Part] = []
         self.needed = needed
-        self.weight = weight
         self.ids: BitMap | None = None
         """If set, no other document matches."""
-        self.count = 0
-        """The live documents that have the word or tag. For other parts, it is an estimate."""
-        self.idf = self.frequency = 1.0
         self.positions: list[int] = []
         self.seen_in = self.found_in = -1
         """The last documents that have the word in any field, and that match."""
@@ -67,10 +60,6 @@ class Part:
         self.pattern: Part | None = None
         """The pattern that a word comes from, which takes on the state of its word with the lowest `rank`."""
         self.rank = 0
-        self.words = self.bits = 0
-        """How many words add to `frequency`, and their bits in a summary."""
-        self.common_idf = 0.0
-        """For a pattern, this, `words` and `bits` are those of its commonest word."""
 
     def matches(self, id_: int) -> bool:
         """Whether the document that was read last matches. It also sets `found_in`, here and below.
@@ -101,22 +90,22 @@ class Reader:
     """Reads a sequence once for all words of a query. It must not read a document twice."""
 
     def __init__(
-        self, sequences: list[bytes], lengths: list[int], summaries: bytearray, sections: dict[int, Section]
+        self,
+        sequences: list[bytes],
+        lengths: Sequence[float],
+        sections: dict[int, Section],
+        stems: list[bytes | None],
+        top_frequencies: MutableSequence[float],
+        is_for_scores: bool,
     ) -> None:
-        self._sequences, self._lengths, self._summaries = sequences, lengths, summaries
-        self.unbounded: BitMap | None = None
-        """The documents with another word of a pattern than its commonest."""
-        self.hopeful_bits = 0
-        self.hopeless_length = 256
-        """From this length on, a document needs one of those bits to be among the best."""
+        """For scores, a word has positions in the fields that the query does not name too, as in Redis."""
+        self._sequences, self._lengths, self._stems = sequences, lengths, stems
+        self._top_frequencies, self._is_for_scores = top_frequencies, is_for_scores
         self._wanted: dict[int, Any] = {GAP: _NO_SECTION, **sections}
         """By number, a section or the parts that look for a word."""
         self._filter = bytearray()
         """Has 1 at the low bits of each wanted number, which spares most words the lookup."""
         self.watched = self._fetched = self._positions = 0
-        self.needs_positions = False
-        self.is_for_scores = False
-        """As in Redis, a score also counts a word in the fields that the query does not name."""
         self.work = 0
 
     def watch(self, number: int, part: Part) -> None:
@@ -126,8 +115,6 @@ class Reader:
                 self._filter[mark & 0xFFF] = 1
         self._wanted.setdefault(number, []).append(part)
         self._filter[number & 0xFFF] = 1
-        part.bits |= 1 << number % 24
-        part.words += 1
         self.watched += 1
         if self.watched > MAX_QUERY_WORDS:
             raise CommandError(f"ERR The terms of a query match more than {MAX_QUERY_WORDS} words")
@@ -140,23 +127,15 @@ class Reader:
         self.work = 0
         return True
 
-    def is_hopeless(self, id_: int) -> bool:
-        if self.hopeless_length > 255 or id_ >= len(self._sequences):
-            return False
-        data, at = self._summaries, 4 * id_
-        frequent = data[at + 1] | data[at + 2] << 8 | data[at + 3] << 16
-        return data[at] >= self.hopeless_length and not frequent & self.hopeful_bits
+    def length(self, id_: int) -> float:
+        return self._lengths[id_] if id_ < len(self._lengths) else 0.0
 
     def id_at(self, ids: Sequence[int], at: int) -> int:
         """Returns `ids[at]`. It touches the next documents in one loop, where cache misses overlap."""
         if not at % _FETCHED_IDS:
             for ahead in range(at, min(at + _FETCHED_IDS, len(ids))):
-                id_ = ids[ahead]
-                if id_ < len(self._sequences) and not self.is_hopeless(id_):
-                    self._fetched += self._lengths[id_] is None
-                    if self.watched:
-                        sequence = self._sequences[id_]
-                        self._fetched += sequence[-1] if sequence else 0
+                sequence = self._sequences[ids[ahead]] if ids[ahead] < len(self._sequences) else b""
+                self._fetched += sequence[-1] if sequence else 0
         return ids[at]
 
     def read(self, id_: int) -> None:
@@ -213,9 +192,14 @@ class Reader:
             at, distance = _end_of(data, at), distance + 1
         return False
 
-    def top_frequency(self, id_: int, stems: list[bytes | None]) -> int:
-        """Returns the frequency of a document's most frequent word or stem."""
-        sequence, section = self._sequences[id_], _NO_SECTION
+    def top_frequency(self, id_: int) -> float:
+        """Returns that of a document's most frequent word or stem. Only TFIDF needs it, so it is lazy."""
+        if not self._top_frequencies[id_]:
+            self._top_frequencies[id_] = self._count_words(id_)
+        return self._top_frequencies[id_]
+
+    def _count_words(self, id_: int) -> int:
+        sequence, section, stems = self._sequences[id_], _NO_SECTION, self._stems
         data, end = sequence, 0
         counts: dict[object, int] = {}
         self.work += 2 * len(sequence)
@@ -236,26 +220,21 @@ class Reader:
     def _note(self, part: Part, id_: int, section: Section, position: int) -> None:
         self.work += 10
         is_named = part.fields is None or section.name in part.fields
-        if (part.is_stem and not section.is_stemmed) or not (is_named or self.is_for_scores):
+        if (part.is_stem and not section.is_stemmed) or not (is_named or self._is_for_scores):
             return
         if part.seen_in != id_:
-            part.seen_in, part.frequency = id_, 0
-            if self.needs_positions:
-                part.positions = []
-        part.frequency += section.stem_weight if part.is_stem else section.weight
-        if self.needs_positions:
-            part.positions.append(position)
-            self._positions += 1
-            if self._positions > _MAX_POSITIONS:
-                raise CommandError(f"ERR A document has the query's words more than {_MAX_POSITIONS} times")
+            part.seen_in, part.positions = id_, []
+        part.positions.append(position)
+        self._positions += 1
+        if self._positions > _MAX_POSITIONS:
+            raise CommandError(f"ERR A document has the query's words more than {_MAX_POSITIONS} times")
         if is_named:
             part.found_in = id_
         pattern = part.pattern
         if pattern is None or part.found_in != id_:
             return
         if pattern.found_in != id_ or part.rank <= pattern.rank:
-            pattern.found_in, pattern.rank, pattern.idf = id_, part.rank, part.idf
-            pattern.frequency, pattern.positions = part.frequency, part.positions
+            pattern.found_in, pattern.rank, pattern.positions = id_, part.rank, part.positions
 
 
 def _number_at(data: bytes, at: int) -> int:

@@ -12,6 +12,7 @@ cdef class Matcher:
     cdef bytes _text
     cdef object _fits
     cdef dict _masks
+    cdef list _next_letters
     cdef int _distance
     cdef Row _goal
 

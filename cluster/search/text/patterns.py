@@ -28,6 +28,8 @@ class Matcher:
         self._fits: Any = None
         self._masks: dict[str, int] = {}
         """For each character of a fuzzy word, a bit for each of its positions, counted from 1."""
+        self._next_letters: list[bytes] = []
+        """By ASCII letter, the next one of a fuzzy word. If one fails at a position, only those can fit."""
         self._goal = 1
         """The bit of the last position."""
         if pattern.kind == "wildcard":
@@ -38,6 +40,8 @@ class Matcher:
                 if self._goal >> MAX_FUZZY_CHARACTERS > 1:
                     raise CommandError(f"ERR A fuzzy term can have at most {MAX_FUZZY_CHARACTERS} characters")
                 self._masks[character] = self._masks.get(character, 0) | self._goal
+            for letter in sorted({min(each, 0x80) for each in pattern.text} | {0x80}):
+                self._next_letters += [bytes([letter])] * (letter - len(self._next_letters))
 
     def _compile_wildcard(self) -> None:
         if len(self._text) > MAX_WILDCARD_BYTES:
@@ -55,6 +59,7 @@ class Matcher:
         # The first fit of each run is as good as any, and atomic groups prevent exponential backtracking.
         rest = b"".join([b"(?>.*?" + run + b")" for run in runs[1:]])
         self._fits = re.compile(runs[0] + rest, re.DOTALL).match
+        re.purge()  # Its cache would keep hundreds of patterns, at the expense of keys.
 
     def among(self, words: list[bytes]) -> list[bytes]:
         """Returns the matches among sorted words that have the prefix."""
@@ -76,8 +81,8 @@ class Matcher:
                 found.append(word)
             elif read > 0 and at < len(words):
                 hopeless = word[:read]
-                if words[at].startswith(hopeless) and hopeless.isascii():
-                    at = bisect_left(words, hopeless + b"\xff", at)
+                if hopeless.isascii():
+                    at = bisect_left(words, hopeless[:-1] + self._next_letters[hopeless[-1]], at)
         return found
 
     def _read(self, word: str) -> int:

@@ -1,178 +1,104 @@
-"""A map from words or tags to the ids of the documents that have them."""
+"""The words or tags of one field, in order, with their documents and frequencies."""
 
 from __future__ import annotations
 
-from array import array
-from collections.abc import Callable, Iterator
-from itertools import islice
-from struct import Struct
-from sys import getsizeof
-from typing import Any
+from collections.abc import Callable
 
 from pyroaring import BitMap
-from sortedcontainers import SortedList
 
-from starling.cluster.search.bitmaps import bitmap_of, united
 from starling.cluster.search.query.tree import Pattern
 from starling.cluster.search.steps import Steps
 from starling.cluster.search.text.patterns import Matcher
+from starling.cluster.search.text.postings import Postings, shrunk
+from starling.cluster.search.text.sorted_words import SortedWords
 from starling.cluster.spec.errors import CommandError
 
 MAX_EXPANSIONS = 100_000
-
-_MAX_ARRAY_IDS = 64
 _WORDS_PER_STEP = 500
-
-_WORD_BYTES = 90
-_ARRAY_BYTES = 40
-_BITMAP_BYTES = 240
-
-_packed = Struct("I").pack
+_WORD_BYTES = 40
 
 
 class Terms:
-    """Most words occur once or rarely, so their postings are a bare id, then an array, and then a bitmap.
-
-    An array is kept as bytes, which have less than half of its overhead.
-    """
-
     def __init__(self) -> None:
-        self._postings: dict[bytes, Any] = {}
-        self._sorted = SortedList()
-        self._bytes = self._bitmap_bytes = self._additions = self.records = 0
+        self.postings = Postings()
+        self._repeats: list[Postings] = []
+        """The nth has a word's documents in which bit n of its repeats is set. Most words have no repeats."""
+        self.words = SortedWords()
+        self._bytes = self._additions = 0
         self._expanded: tuple[object, list[bytes]] | None = None
         """The last pattern with `_additions` at its start, and its words, which scores need again."""
 
-    def __len__(self) -> int:
-        return len(self._postings)
-
-    def __contains__(self, word: bytes) -> bool:
-        return word in self._postings
-
-    def add(self, word: bytes, id_: int) -> None:
-        """A document may repeat a word, until the next document is added."""
-        ids = self._postings.get(word)
-        if type(ids) is BitMap:
-            if id_ not in ids:
-                ids.add(id_)
-                self._bitmap_bytes += 2
-                self.records += 1
-        elif ids is None:
-            self._postings[word] = id_
-            self._sorted.add(word)
+    def add(self, word: bytes, id_: int, count: int) -> None:
+        """The document has the word `count` times, and must not have had it."""
+        known = len(self.postings.by_word)
+        self.postings.add(word, id_)
+        if len(self.postings.by_word) > known:
+            self.words.add(word)
             self._additions += 1
-            self.records += 1
             self._bytes += _WORD_BYTES + len(word)
-        elif type(ids) is int:
-            if ids != id_:
-                self._replace(word, _packed(ids) + _packed(id_))
-        elif not ids.endswith(last := _packed(id_)):
-            self._postings[word] = ids + last
-            self._bytes += 4
-            self.records += 1
-            if len(ids) >= 4 * _MAX_ARRAY_IDS:
-                self._replace(word, self.postings(word))
+        count -= 1
+        while count >> len(self._repeats):
+            self._repeats.append(Postings())
+        for postings in self._repeats:
+            if count & 1:
+                postings.add(word, id_)
+            count >>= 1
 
-    def _replace(self, word: bytes, ids: Any) -> None:
-        self._count(self._postings[word], -1)
-        self._count(ids, 1)
-        self._postings[word] = ids
-
-    def _count(self, ids: Any, sign: int) -> None:
-        self.records += sign * (1 if type(ids) is int else len(ids) if type(ids) is BitMap else len(ids) // 4)
-        if type(ids) is BitMap:
-            self._bitmap_bytes += sign * (_BITMAP_BYTES + 2 * len(ids))
-        elif type(ids) is not int:
-            self._bytes += sign * (_ARRAY_BYTES + len(ids))
-
-    def postings(self, word: bytes) -> BitMap:
-        """The result may have dead ids, and the caller must not change it."""
-        ids = self._postings.get(word)
-        if type(ids) is BitMap:
-            return ids
-        return bitmap_of((ids,) if type(ids) is int else array("I", ids or b""))
-
-    def union(self, words: list[bytes]) -> Steps[BitMap]:
-        """Like postings(), for the documents with any of the words."""
-        if len(words) == 1:
-            return self.postings(words[0])
-        found = BitMap()
-        for start in range(0, len(words), _WORDS_PER_STEP):
-            if start:
-                yield
-            few, many = array("I"), []
-            for word in words[start : start + _WORDS_PER_STEP]:
-                ids = self._postings.get(word)
-                if type(ids) is BitMap:
-                    many.append(ids)
-                elif type(ids) is int:
-                    few.append(ids)
-                elif ids is not None:
-                    few.frombytes(ids)
-            found = united([found, bitmap_of(few), *many])
+    def frequencies(self, word: bytes, weight: int) -> list[tuple[BitMap, int]]:
+        """Returns sets of ids. A document's frequency is the sum of the amounts of those that have it."""
+        found = [(self.postings.get(word), weight)]
+        for postings in self._repeats:
+            if word in postings.by_word:
+                found.append((postings.get(word), weight))
+            weight *= 2
         return found
 
-    def batches(self, prefix: bytes = b"") -> Iterator[list[bytes]]:
-        """Yields the words with a prefix in order, a step's worth at a time. They may change in between."""
-        start, stem = prefix, prefix.rstrip(b"\xff")
-        stop = stem[:-1] + bytes([stem[-1] + 1]) if stem else None
-        while True:
-            words = list(islice(self._sorted.irange(start, stop, (True, False)), _WORDS_PER_STEP))
-            yield words
-            if len(words) < _WORDS_PER_STEP:
-                return
-            start = words[-1] + b"\0"
+    def union(self, words: list[bytes]) -> Steps[BitMap]:
+        """Like Postings.any_of()."""
+        found = self.postings.any_of(words[:_WORDS_PER_STEP])
+        for start in range(_WORDS_PER_STEP, len(words), _WORDS_PER_STEP):
+            yield
+            found = found | self.postings.any_of(words[start : start + _WORDS_PER_STEP])
+        return found
 
     def expand(self, pattern: Pattern) -> Steps[list[bytes]]:
         """Returns the words that match, in order. The caller folds the pattern, and leaves the list alone."""
         if pattern.kind == "exact":
-            return [pattern.text] if pattern.text in self._postings else []
-        state = pattern.text, pattern.kind, pattern.distance, self._additions
+            return [pattern.text] if pattern.text in self.postings.by_word else []
+        state = pattern.text, pattern.kind, pattern.distance, pattern.limit, self._additions
         if self._expanded is not None and self._expanded[0] == state:
             return self._expanded[1]
         matcher, found = Matcher(pattern), []
-        for words in self.batches(matcher.prefix):
+        for count, words in enumerate(self.words.batches(matcher.prefix)):
             found += matcher.among(words)
+            del found[pattern.limit :]
             if len(found) > MAX_EXPANSIONS:
                 raise CommandError(f"ERR A pattern matches more than {MAX_EXPANSIONS} words or tags")
-            yield
-        self._expanded = state, found
+            if len(found) == pattern.limit:
+                break
+            if count:
+                yield
+        self._expanded = (state, found) if len(found) < _WORDS_PER_STEP else None
         return found
 
     def sweep(self, dead: BitMap, on_removed: Callable[[bytes], None] | None = None) -> Steps[None]:
-        for words in self.batches():
-            for word in words:
-                if not self._survives(word, dead):
+        for words in self.words.batches():
+            for word in words.copy():
+                for postings in self._repeats:
+                    if word in postings.by_word:
+                        postings.sweep(word, dead)
+                if not self.postings.sweep(word, dead):
                     self._bytes -= _WORD_BYTES + len(word)
-                    self._count(self._postings.pop(word), -1)
-                    self._sorted.remove(word)
+                    self.words.remove(word)
                     if on_removed is not None:
                         on_removed(word)
             yield
         self._expanded = None
-        self._postings = shrunk(self._postings)
-
-    def _survives(self, word: bytes, dead: BitMap) -> bool:
-        """Removes the dead ids of a word, unless it has no others."""
-        ids = self._postings[word]
-        if type(ids) is int:
-            return ids not in dead
-        if type(ids) is bytes:
-            ids = array("I", ids)
-        left = ids - dead if type(ids) is BitMap else [id_ for id_ in ids if id_ not in dead]
-        if len(left) == 1:
-            self._replace(word, left[0])
-        elif 1 < len(left) < len(ids):
-            self._replace(word, left if len(left) > _MAX_ARRAY_IDS else array("I", left).tobytes())
-        return len(left) > 0
+        for postings in (self.postings, *self._repeats):
+            postings.by_word = shrunk(postings.by_word)
 
     def memory_bytes(self) -> int:
-        return self._bytes + self._bitmap_bytes
+        return self._bytes + sum([each.memory_bytes() for each in (self.postings, *self._repeats)])
 
     def bitmap_bytes(self) -> int:
-        return self._bitmap_bytes
-
-
-def shrunk(table: dict[bytes, Any]) -> dict[bytes, Any]:
-    """Returns a copy of a mostly empty dict, because deletions free none of its memory."""
-    return dict(table.items()) if getsizeof(table) > 200 * len(table) else table
+        return sum([each.bitmap_bytes for each in (self.postings, *self._repeats)])

@@ -1,4 +1,7 @@
-"""The words of an index's TEXT fields, with a number for each, and their stems."""
+"""The words of an index's TEXT fields, with a number for each, and their stems.
+
+Stems have no postings. The vocabulary maps a stem to its words, and stems each word once.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +9,7 @@ from array import array
 from collections.abc import Callable
 from functools import cache
 
-import snowballstemmer
-
-from starling.cluster.search.text.terms import shrunk
+from starling.cluster.search.text.postings import shrunk
 
 _ALGORITHMS = {"dutch": "dutch_porter"}
 """Snowball 3 has given the name to another algorithm than that of Redis."""
@@ -22,6 +23,8 @@ _FORM_BYTES = 110
 
 @cache
 def _stemmer(language: str) -> Callable[[str], str]:
+    import snowballstemmer  # It is large, and an index without TEXT fields does not need it.
+
     stemmer = snowballstemmer.stemmer(_ALGORITHMS.get(language, language))
     stemmer.maxCacheSize = 0  # An index stems each word once.
     stem_word: Callable[[str], str] = stemmer.stemWord

@@ -1,12 +1,13 @@
-"""Checks the attributes of a vector query, with Redis's errors. Only EF_RUNTIME has an effect on a scan."""
+"""Checks the attributes of a vector query, with Redis's errors. Most have no effect on a scan."""
 
 from __future__ import annotations
 
 import re
 
-from starling.cluster.search.query.tree import Everything, Nearest, VectorNode
+from starling.cluster.search.query.tree import VAMANA_ATTRIBUTES, Everything, Nearest, VectorNode
 from starling.cluster.search.schema import VectorOptions
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.search_definitions import VAMANA
 
 _POSITIVE_INTEGER = re.compile(rb"\+?0{0,18}[1-9]\d{0,18}")
 
@@ -27,10 +28,13 @@ def _problem(node: VectorNode, field: VectorOptions, name: bytes, value: bytes) 
             return "hybrid query attributes were sent for a non-hybrid query"
         if name == b"HYBRID_POLICY":
             return "" if value.upper() in (b"BATCHES", b"ADHOC_BF") else "invalid hybrid policy was given"
-    elif name == b"EPSILON" and field.algorithm == "HNSW":
+    elif name == b"EPSILON" and field.algorithm != "FLAT":
         if isinstance(node, Nearest):
             return "range query attributes were sent for a non-range query"
         return "" if _is_positive(value) else "Invalid value was given"
+    elif name in VAMANA_ATTRIBUTES and field.algorithm == VAMANA:
+        if name == b"USE_SEARCH_HISTORY":
+            return "" if value.upper() in (b"ON", b"OFF", b"AUTO") else "Invalid value was given"
     elif name != b"EF_RUNTIME" or field.algorithm != "HNSW" or not isinstance(node, Nearest):
         return "Invalid option"
     return "" if _POSITIVE_INTEGER.fullmatch(value) else "Invalid value was given"

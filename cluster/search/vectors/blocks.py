@@ -63,7 +63,11 @@ class Blocks:
         """The rows of a full block, which the compiled scan needs to be a power of two."""
         self.all: list[Block] = []
         self._open: Block | None = None
-        self.ids = BitMap()
+        self.ids, self.several = BitMap(), BitMap()
+        """The ids with a vector, and those with more than one."""
+        self.homes: list[Block | None] = []
+        self.rows = array("H")
+        """By id, the block and row of its last vector."""
         self.row_count = 0
         """Includes the swept rows that still take memory."""
 
@@ -72,6 +76,10 @@ class Blocks:
         if block is None:
             block = self._open = Block()
             self.all.append(block)
+        while len(self.homes) <= id_:
+            self.homes.append(None)
+            self.rows.append(0)
+        self.homes[id_], self.rows[id_] = block, len(block.ids)
         block.rows += row
         block.ids.append(id_)
         self.ids.add(id_)
@@ -90,14 +98,19 @@ class Blocks:
         for block in self.all.copy():
             if swept := set(dead & BitMap(block.ids)):
                 block.ids = array("I", [_SWEPT if id_ in swept else id_ for id_ in block.ids])
+                for id_ in swept:
+                    self.homes[id_] = None
                 if block.ids.count(_SWEPT) >= _MAX_SWEPT_SHARE * len(block.ids):
                     yield from self._drop(block)
             yield
         self.ids -= dead
+        self.several -= dead
+        end = self.ids.max() + 1 if self.ids else 0
+        del self.homes[end:], self.rows[end:]
 
     def memory_bytes(self) -> int:
         code_bytes = self._encoder.bits // 8 + 12 if self._encoder else 0
-        return self.row_count * (self._row_bytes + code_bytes + 4)
+        return self.row_count * (self._row_bytes + code_bytes + 4) + 10 * len(self.homes)
 
     def _drop(self, block: Block) -> Steps[None]:
         if block is self._open:

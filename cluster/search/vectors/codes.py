@@ -17,7 +17,7 @@ from hashlib import shake_128
 
 import numpy as np
 
-from starling.cluster.search.vectors.space import Array, Space, quietly
+from starling.cluster.search.vectors.space import Array, Space, quietly, vecdot
 
 GROUP = 32
 """So many rows are encoded together, in the layout that SIMD instructions need.
@@ -74,7 +74,7 @@ class Encoder:
     def group(self, rows: bytes | bytearray, center: bytes) -> bytes:
         origin = np.frombuffer(center, np.float32)
         residuals = self.rotated(rows) - origin
-        squares = np.vecdot(residuals, residuals)
+        squares = vecdot(residuals, residuals)
         factors = squares / np.abs(residuals).sum(axis=1)
         errors = np.sqrt(np.square(factors) - squares / self.bits)
         if self._space.is_l2:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import Any
+
 import numpy as np
 
 from starling.cluster.search.vectors.blocks import Block
 from starling.cluster.search.vectors.codes import GROUP, Encoder
-from starling.cluster.search.vectors.space import Array, Space, quietly
+from starling.cluster.search.vectors.space import Array, Space, quietly, vecdot
 
 BLOCKS_PER_STEP = 4
 PREFERS_SPLIT_BLOCKS = False
@@ -18,6 +21,10 @@ _SIGNS = np.where(np.arange(256) >> np.arange(8)[:, None] & 1, 1, -1).astype(np.
 
 def row_of(space: Space, blob: bytes) -> bytes:
     return space.row(blob)
+
+
+def blob_of_json(space: Space, text: bytes) -> bytes:
+    return space.blob_of_json(text)
 
 
 class Scan:
@@ -72,6 +79,14 @@ class Scan:
             )
         return found
 
+    @quietly
+    def measure_ids(
+        self, ids: Sequence[int], homes: list[Any], rows: Sequence[int]
+    ) -> list[tuple[float, int]]:
+        """Like measure(), for some documents, given the block and the row of each id."""
+        vectors = b"".join([homes[id_].read(slice(rows[id_], rows[id_] + 1)) for id_ in ids])
+        return list(zip(self._distances(self._space.numbers(vectors)).tolist(), ids, strict=True))
+
     def _estimate(self, block: Block) -> Array:
         center = np.frombuffer(block.center, np.float32)
         offset = self._rotated - center
@@ -98,7 +113,7 @@ class Scan:
 def _products(left: Array, right: Array) -> Array:
     """Adds the last terms one by one, so that short vectors get the same rounding errors as in Redis."""
     head = left.shape[1] // _LANES * _LANES
-    total: Array = np.vecdot(left[:, :head], right[:, :head])
+    total = vecdot(left[:, :head], right[:, :head])
     for column in (left[:, head:] * right[:, head:]).T:
         total += column
     return total

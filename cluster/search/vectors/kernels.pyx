@@ -6,6 +6,7 @@ from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytearray cimport PyByteArray_FromStringAndSize
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.math cimport INFINITY, NAN, fabs, sqrt, sqrtf
+from libc.stdlib cimport strtol
 from libc.string cimport memcpy
 
 cdef extern from *:
@@ -278,6 +279,49 @@ def row_of(space, blob):
     return row
 
 
+cdef unsigned long long DIGITS_MAX = 10**17
+cdef double POWERS[50]
+POWERS[:] = [10.0**each for each in range(50)]
+
+
+def blob_of_json(space, bytes text):
+    """Parses the usual arrays of FLOAT32 itself, and leaves all others and their errors to the space."""
+    if space.element != "FLOAT32" or not text.startswith(b"["):
+        return space.blob_of_json(text)
+    cdef long at, size = space.dimensions
+    cdef bytes blob = PyBytes_FromStringAndSize(NULL, 4 * size)
+    cdef const char* position = text
+    for at in range(size):
+        position = read_number(position + 1, <float*><char*>blob + at)
+        if position == NULL or position[0] != (c"]" if at == size - 1 else c","):
+            return space.blob_of_json(text)
+    return blob
+
+
+cdef inline const char* read_number(const char* at, float* out) noexcept:
+    """Returns the end, or NULL. The double can be off in its last bit, which a float hardly ever shows."""
+    cdef bint is_negative = at[0] == c"-", is_fraction = False
+    cdef unsigned long long digits = 0
+    cdef long scale = 0
+    cdef char* end
+    at += is_negative
+    if not c"0" <= at[0] <= c"9":
+        return NULL
+    while (c"0" <= at[0] <= c"9" or at[0] == c".") and digits < DIGITS_MAX:
+        if at[0] == c".":
+            is_fraction = True
+        else:
+            digits, scale = 10 * digits + (at[0] - c"0"), scale + is_fraction
+        at += 1
+    if at[0] == c"e" and at[1] == c"-":
+        scale += min(strtol(at + 2, &end, 10), 99)
+        at = end
+    if scale >= 50 or (is_negative and not digits):
+        return NULL
+    out[0] = (-1.0 if is_negative else 1.0) * digits / POWERS[scale]
+    return at
+
+
 cdef bytes rotate(encoder, row):
     """Encoder.rotated() for one row of FLOAT32, without the fixed costs of numpy."""
     cdef long at, turn, height = len(encoder.left), width = len(encoder.right), size = height * width
@@ -372,14 +416,27 @@ cdef class Scan:
         for at in range(size):
             row, ahead = self.row_at(self.chosen[at]), self.row_at(self.chosen[min(at + 4, size - 1)])
             self.metric.limit, self.metric.split = limit, self.splits[self.chosen[at] >> self.shift]
-            if self.uses_avx2:
-                distance = avx2_distance(&self.metric, row, ahead)
-            else:
-                distance = plain_distance(&self.metric, row, ahead)
+            distance = self.distance_of(row, ahead)
             self.bounds[self.chosen[at]] = NAN
             if not distance > limit:
                 found.append((distance, self.id_at(self.chosen[at])))
         return found
+
+    def measure_ids(self, ids, list homes, rows):
+        cdef list found = []
+        cdef const byte* row
+        for id_ in ids:
+            block = homes[id_]
+            self.metric.limit, self.metric.split = INFINITY, len(block.rows) // 2 if block.is_split else 0
+            row = <const byte*>start_of(block.rows) + self.metric.split
+            row += <long>rows[id_] * (self.row_bytes >> (self.metric.split > 0))
+            found.append((self.distance_of(row, row), id_))
+        return found
+
+    cdef inline double distance_of(self, const byte* row, const byte* ahead) noexcept:
+        if self.uses_avx2:
+            return avx2_distance(&self.metric, row, ahead)
+        return plain_distance(&self.metric, row, ahead)
 
     cdef inline const byte* row_at(self, unsigned at) noexcept:
         cdef unsigned block = at >> self.shift

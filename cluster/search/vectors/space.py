@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import json
 import math
-from typing import Any, TypeAlias
+from collections.abc import Callable
+from typing import Any, TypeAlias, TypeVar
 
 import numpy as np
 
-from starling.cluster.search.fields.base import NotIndexable
-from starling.cluster.search.schema import VectorOptions
+from starling.cluster.search.schema import NotIndexable, VectorOptions
 
 Array: TypeAlias = np.ndarray[Any, np.dtype[Any]]
-
-quietly = np.errstate(all="ignore")
-"""Decorates a function whose arithmetic may meet NaN or overflow, for which numpy would print warnings."""
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _STORED = {
     "FLOAT32": "<f4", "FLOAT64": "<f8", "FLOAT16": "<f2", "BFLOAT16": "<u2", "INT8": "i1", "UINT8": "u1",
@@ -24,6 +22,20 @@ _JSON_TYPES = {
     b"{": "Object type can represent only GEOMETRY fields",
     **dict.fromkeys((b"t", b"f"), "Boolean type can be represent only TAG field"),
 }
+
+
+def quietly(function: _Function) -> _Function:
+    """Decorates a function whose arithmetic may meet NaN or overflow, about which numpy would warn."""
+    return np.errstate(all="ignore")(function)  # In numpy 1, nested calls cannot share an errstate.
+
+
+def _vecdot(left: Array, right: Array) -> Array:
+    """Returns the inner product of each pair of rows, for numpy 1, which lacks vecdot()."""
+    products: Array = left[:, None, :] @ right[:, :, None]
+    return products[:, 0, 0]
+
+
+vecdot: Callable[[Array, Array], Array] = getattr(np, "vecdot", _vecdot)
 
 
 class Space:
@@ -85,7 +97,8 @@ class Space:
     def _normalized(self, blob: bytes) -> bytes:
         vector = self.numbers(blob)[0]
         wide = vector.astype(np.float64)
-        return self._packed(vector / math.sqrt(wide.dot(wide)))
+        # Without the cast, numpy 1 would widen the result if the length overflows the type.
+        return self._packed(vector / self._computed.type(math.sqrt(wide.dot(wide))))
 
     def _packed(self, vector: Array) -> bytes:
         if self.element == "BFLOAT16":

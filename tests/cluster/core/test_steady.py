@@ -31,6 +31,7 @@ def test_the_same_messages_are_sent_without_the_shortcut(monkeypatch, write_acks
 
 
 NEWS = {"epoch": 99, "view": 1, "accused": 1, "stale": True, "health": 1, "priority": 7, "link_down": True}
+NEWS["indexes"] = 2
 
 
 @pytest.mark.parametrize("field", [None, *NEWS])

@@ -4,18 +4,17 @@ from random import Random
 
 import pytest
 
-from starling.cluster.search.aggregation.budget import Budget
 from starling.cluster.search.aggregation.expressions import MAX_NESTING, Parser
 from starling.cluster.search.aggregation.functions import FUNCTIONS
 from starling.cluster.search.aggregation.values import Items, items_of
-from starling.cluster.search.reply_memory import ReplyMemory
+from starling.cluster.search.budget import Budget, QueryMemory
 from starling.cluster.spec.errors import CommandError
 
 ROW = {b"n": 3.0, b"a-b": b"x", b"list": items_of([b"a", 1.0]), b"big": b"a" * 2**20}
 
 
 def evaluate(text: str):
-    steps = Parser(text.encode("latin-1"), Budget(ReplyMemory(lambda: 0))).parse()
+    steps = Parser(text.encode("latin-1"), Budget(QueryMemory(lambda: 0))).parse()
     try:
         while True:
             next(steps)

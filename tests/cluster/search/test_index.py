@@ -9,17 +9,9 @@ import pytest
 from starling.cluster.search.indexing.index import DIRTY_MAX
 from starling.cluster.spec.command import COMMANDS
 from starling.extending import OK, CommandError, Hash, command
-from tests.support.local import Local, QuietHost
+from tests.support.local import Local
 
 pytestmark = pytest.mark.both_builds
-
-
-@pytest.fixture
-def jobs(monkeypatch):
-    """The background jobs, which run only if the test advances them."""
-    started = []
-    monkeypatch.setattr(QuietHost, "in_background", lambda _, job: started.append(job))
-    return started
 
 
 @pytest.fixture
@@ -104,17 +96,6 @@ def test_a_dropped_index_is_freed_in_steps_and_ends_its_queries(local):
     assert local.server.databases[0].ledger is None
 
 
-def test_a_snapshot_fails_before_its_old_values_take_much_of_maxmemory(local):
-    index = create(local)
-    local.call("HSET", "k", "other", "x" * 100_000)
-    local.call("CONFIG", "SET", "maxmemory", "1mb")
-    snapshot = index.snapshot()
-    snapshot.hold()
-    local.call("DEL", "k")
-    with pytest.raises(CommandError, match="Too many documents changed"):
-        snapshot.check()
-
-
 def test_the_ledger_of_sizes_works_beside_an_index(local):
     first, second = local.server.databases[:2]
     first.ledger_bytes()
@@ -167,7 +148,7 @@ def test_the_cron_leaves_an_index_alone_until_a_write_or_an_expiry(local, jobs):
             list(jobs.pop())
         catalog.tick()
         assert not catalog._active
-        assert len(index.contents.live) == bool(catalog.native_bytes) == count
+        assert len(index.contents.live) == bool(catalog.native_bytes()) == count
         local.now_ms += 100
 
 

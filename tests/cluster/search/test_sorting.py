@@ -6,13 +6,16 @@ from math import inf
 import pytest
 from pyroaring import BitMap
 
-from starling.cluster.search.collecting import sorting
+from starling.cluster.search import steps
+from starling.cluster.search.budget import Budget, QueryMemory
+from starling.cluster.search.collecting import best, sorting
 from starling.cluster.search.fields import number_order, numeric
 from starling.cluster.search.fields.sort_texts import SortTexts
 from starling.cluster.search.query.tree import Range
 from starling.cluster.search.schema import Field
 
 IDS = 600
+BUDGET = Budget(QueryMemory(lambda: 0))
 
 
 class Churn:
@@ -60,7 +63,8 @@ class Churn:
 def rng(request, monkeypatch):
     monkeypatch.setattr(number_order, "_BLOCK_MAX", 16)
     monkeypatch.setattr(number_order, "BLOCKS_PER_STEP", 2)
-    monkeypatch.setattr(sorting, "_IDS_PER_STEP", 40)
+    monkeypatch.setattr(best, "RUN", 40)
+    monkeypatch.setattr(steps, "RUN", 40)
     return random.Random(request.param)
 
 
@@ -74,9 +78,9 @@ def check_pages(churn, rng, value_of, expected_value, numbers=None):
         expected = sorted(present, key=expected_value, reverse=is_descending)
         expected += [id_ for id_ in by_key if churn.values[id_] is None]
         order = sorting.Order(value_of, is_descending, 32, numbers)
-        assert churn.run(sorting.first_ids(keys, ids, count, order)) == expected[:count]
+        assert churn.run(sorting.first_ids(keys, ids, count, order, BUDGET)) == expected[:count]
         order = sorting.Order(None, is_descending, 32)
-        assert churn.run(sorting.first_ids(keys, ids, count, order)) == by_key[:count]
+        assert churn.run(sorting.first_ids(keys, ids, count, order, BUDGET)) == by_key[:count]
 
 
 def test_numbers(rng):

@@ -7,6 +7,7 @@ import pytest
 from pyroaring import BitMap
 
 from starling.cluster.search.query.tree import Pattern
+from starling.cluster.search.text import sorted_words
 from starling.cluster.search.text import terms as terms_module
 from starling.cluster.search.text.terms import Terms
 from starling.cluster.spec.errors import CommandError
@@ -23,7 +24,7 @@ def finish(steps):
 def terms_of(words) -> Terms:
     terms = Terms()
     for id_, word in enumerate(words):
-        terms.add(word, id_)
+        terms.add(word, id_, 1)
     return terms
 
 
@@ -40,7 +41,8 @@ def edits(first: str, second: str) -> int:
     ("kind", "distance"),
     [("prefix", 0), ("suffix", 0), ("infix", 0), ("wildcard", 0), ("fuzzy", 1), ("fuzzy", 2), ("fuzzy", 3)],
 )
-def test_an_expansion_equals_a_scan(kind, distance):
+def test_an_expansion_equals_a_scan(kind, distance, monkeypatch):
+    monkeypatch.setattr(sorted_words, "PAGE_WORDS", 50)
     rng = Random(1)
     words = sorted({"".join(rng.choices("abcé語", k=rng.randint(1, 6))) for _ in range(1100)})
     terms = terms_of(map(str.encode, words))
@@ -55,25 +57,28 @@ def test_an_expansion_equals_a_scan(kind, distance):
 def test_postings_grow_and_shrink_through_every_form():
     rng, terms, model = Random(2), Terms(), {}
     for id_ in range(400):
-        for word in (b"%d" % rng.paretovariate(0.5) for _ in range(5)):
-            terms.add(word, id_)
+        for word in dict.fromkeys(b"%d" % rng.paretovariate(0.5) for _ in range(5)):
+            terms.add(word, id_, 1 + id_ % 11)
             model.setdefault(word, BitMap()).add(id_)
     for dead in (BitMap(), BitMap(range(0, 400, 2)), BitMap(range(390)), BitMap(range(400))):
         finish(terms.sweep(dead))
         model = {word: ids - dead for word, ids in model.items() if ids - dead}
-        assert {word: terms.postings(word) for words in terms.batches() for word in words} == model
+        assert {word: terms.postings.get(word) for words in terms.words.batches() for word in words} == model
+        for word, ids in model.items():
+            sets = terms.frequencies(word, 3)
+            assert all(sum(amount for some, amount in sets if id_ in some) == 3 + id_ % 11 * 3 for id_ in ids)
         assert finish(terms.union([*model, b"none"])) == BitMap().union(BitMap(), *model.values())
     assert terms.memory_bytes() == 0
 
 
 def test_words_can_change_during_an_expansion():
-    words = [b"w%04d" % number for number in range(1200)]
+    words = [b"w%04d" % number for number in range(2400)]
     terms, pattern = terms_of(words), Pattern(b"w", "prefix")
     steps = terms.expand(pattern)
     next(steps)
     finish(terms.sweep(BitMap(range(600))))
-    terms.add(b"w", 0)
-    assert finish(steps)[-600:] == words[600:]
+    terms.add(b"w", 0, 1)
+    assert finish(steps)[-1800:] == words[600:]
     assert finish(terms.expand(pattern)) == [b"w", *words[600:]]
 
 

@@ -1,5 +1,7 @@
 """Tests for what tests/parity/test_search_text.py cannot compare with RediSearch 2.10."""
 
+# ruff: noqa: RUF001
+
 from math import log
 from random import Random
 
@@ -7,7 +9,8 @@ import pytest
 from pyroaring import BitMap
 
 from starling.cluster.search.fields.text import TextIndex
-from starling.cluster.search.ranking.scoring import SCORERS
+from starling.cluster.search.query.options import SCORERS
+from starling.cluster.search.ranking import scoring
 from starling.cluster.search.schema import Field, Schema
 from starling.cluster.search.text import corpus, occurrences
 from starling.cluster.search.text.vocabulary import stem_of
@@ -50,6 +53,42 @@ def test_every_language_has_a_stemmer():
 def test_case_is_folded_beyond_ascii():
     local = indexed("ÉCOLE Привет", "ecole")
     assert all([*scores(local, query)] == [0] for query in ("école", "ПРИВ*", "%прЮвет%"))
+
+
+@pytest.mark.parametrize(
+    ("language", "spellings", "other"),
+    [
+        ("english", ["οδός", "ΟΔΟΣ", "Οδος", "ΟΔΌΣ"], "οδόν"),
+        ("greek", ["προϊόν", "ΠΡΟΪΟΝ"], "προς"),
+        ("german", ["Straße", "STRASSE", "STRAẞE"], "Strase"),
+        ("english", ["İzmir", "izmir", "IZMIR", "İZMİR".lower()], "ezmir"),
+        ("english", ["Diyarbakır", "DİYARBAKIR"], "Diyar"),
+        ("turkish", ["ılık", "ILIK", "Ilık"], "İLİK"),
+        ("turkish", ["ilik", "İLİK", "I\u0307lik"], "ILIK"),
+    ],
+)
+def test_all_cases_of_a_word_match(language, spellings, other):
+    local = Local()
+    local.call("FT.CREATE", "i", "LANGUAGE", language, "SCHEMA", "t", "TEXT", "NOSTEM")
+    for key, text in enumerate([*spellings, other]):
+        local.call("HSET", key, "t", f"{text} end")
+    for word in spellings:
+        for query in (word, f"{word}*", f'"{word} end"'):
+            assert sorted(scores(local, query)) == [*range(len(spellings))], query
+
+
+def test_stopwords_are_folded_too():
+    local = Local()
+    local.call("FT.CREATE", "i", "STOPWORDS", 1, "daß", "SCHEMA", "t", "TEXT")
+    local.call("HSET", 0, "t", "sagt DASS er")
+    assert scores(local, '"sagt er"') == scores(local, '"sagt daß er"') != {}
+
+
+def test_tags_match_in_any_case_and_are_shown_in_lower_case():
+    local = indexed("Straße", "STRASSE", "οδος", "ΟΔΟΣ", "İzmir", "izmir", "strasst", schema="t TAG")
+    for first, tag in enumerate(["strasse", "Οδος", "İZMİR"]):
+        assert sorted(scores(local, f"@t:{{{tag}}}")) == [2 * first, 2 * first + 1]
+    assert local.call("FT.TAGVALS", "i", "t")[1:] == [each.encode() for each in ("strasst", "straße", "οδος")]
 
 
 def test_only_indexempty_finds_an_empty_text():
@@ -140,7 +179,7 @@ def test_results_do_not_depend_on_the_size_of_word_numbers(first):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("weight", [1, 3])
-def test_a_page_is_the_start_of_the_whole_ranking(weight):
+def test_a_page_is_the_start_of_the_whole_ranking(weight, monkeypatch):
     rng, local = Random(weight), indexed(schema=f"t TEXT u TEXT WEIGHT {weight} g TAG")
     words = ["run", "runs", "running", "fox", "red", *(f"w{number}" for number in range(40))]
     for number in range(900):
@@ -150,5 +189,8 @@ def test_a_page_is_the_start_of_the_whole_ranking(weight):
     for query in (*words, *others, "fo*", "@u:r*", "ru*|w2*", "ru* red", "(fox)=>{$weight:5}|@g:{1}"):
         request = ("FT.SEARCH", "i", query, "NOCONTENT", "WITHSCORES", "LIMIT", 0)
         whole = local.call(*request, 400)
-        for count in (1, 3, 10):
-            assert local.call(*request, count) == whole[: 1 + 2 * count], query
+        with monkeypatch.context() as patch:
+            patch.setattr(scoring, "BLOCK_IDS", 50)
+            patch.setattr(scoring, "_IDS_PER_WORD", 0)
+            for count in (1, 3, 10):
+                assert local.call(*request, count) == whole[: 1 + 2 * count], query

@@ -58,6 +58,7 @@ def test_every_directive_of_a_peer_is_known_and_takes_its_default(
 
 def test_no_directive_is_made_up(peers: dict[str, Oracle]) -> None:
     theirs = {name for server in peers.values() for name in config_of(server)}
+    theirs |= {name for name in BY_NAME if name.startswith("search-")}  # The peers lack Redis 8's modules.
     assert ServerOptions().get(BY_NAME).keys() - theirs == STARLING_ONLY - {"load-library"}
 
 

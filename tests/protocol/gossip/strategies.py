@@ -111,6 +111,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions),
     st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids, u64, versions),
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions, saved_id=ids, saved_offset=u64),
+    st.builds(bus.Probe, ids, versions, u32, u64, u64, versions, indexes=st.integers(0, 255)),
     st.builds(identity.IdCheck, ids, versions, u64, hosts, st.integers(0, 65535)),
     st.builds(identity.IdInUse, ids, versions, u64),
     st.builds(

@@ -19,7 +19,7 @@ _LOST: Final = ErrorReply(b"ERR The cursor's node did not answer, so rows may be
 def forward_cursor(ctx: Context, text: bytes, missing: str) -> Reply:
     """Returns None if this node is to answer."""
     server, id_ = ctx.server, parse_integer(text)
-    if server.core is None or not server.is_sharded or id_ is None or id_ in server.search.cursors.open:
+    if server.core is None or not server.is_sharded or id_ is None or id_ in server.queries.cursors.open:
         return None
     if ctx.session.origin.stream is not None or server.runner.is_nested():
         return None

@@ -5,18 +5,22 @@ A slot is in one question at a time, and is asked for again only if that shard h
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from starling.cluster.commands.search.access import check_access
 from starling.cluster.commands.search.shards.messages import Answer, Question, decode_slots
-from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, TIMED_OUT, Calls, run_calls
+from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, POSTPONE, TIMED_OUT, Calls, run_calls
+from starling.cluster.search.budget import Budget
+from starling.cluster.search.ranking.statistics import WANTED, Statistics
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import OFFER
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES, NodeCall, NodeCalls
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import ALL_SLOTS, without
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply, Reply
@@ -27,6 +31,7 @@ if TYPE_CHECKING:
     from starling.cluster.search.steps import Steps
 
 _TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
+_NOT_KNOWN: Final = re.compile(rb"^ERR unknown command|^No such scorer| is not supported$")
 _NOT_SERVED: Final = b"CLUSTERDOWN they have no serving owner, or a move is half open. See `starling status`"
 _GRACE_MS: Final = 250
 """Lets a shard report its own timeout, before it counts as silent."""
@@ -48,6 +53,7 @@ class Coverage:
 
     left: int
     parts: list[Part] = field(default_factory=list)
+    statistics: list[bytes] = field(default_factory=list)
     error: bytes = b""
     targets: dict[int, tuple[str, int]] = field(default_factory=dict)
     """The node that has the rest of a slot, and the config epoch of the source that said so."""
@@ -56,61 +62,105 @@ class Coverage:
     def add(self, node_id: str, slots: int, answer: Answer) -> None:
         self.left = without(self.left, slots)
         self.parts.append(Part(node_id, answer.chunks))
+        self.statistics.append(answer.statistics)
         self.error = self.error or answer.error
         for slot, target_id, keys in answer.moving:
             self.left |= 1 << slot
             self.targets[slot] = target_id.decode(), answer.config_epoch
             self.skipped[slot] = list(dict.fromkeys(self.skipped.get(slot, []) + keys))
 
+    def checked_parts(self) -> list[Part]:
+        if self.error:
+            raise CommandError(self.error)
+        return self.parts
 
-def fan_out(ctx: Context, work: Callable[[FanOut], Calls[Reply]], timeout_ms: int | None = None) -> Reply:
-    """Blocks the client until `work` has ended. A timeout of 0 means none."""
-    return run_calls(ctx, FanOut(ctx, timeout_ms).run(work))
+
+def fan_out(
+    ctx: Context,
+    work: Callable[[FanOut], Calls[Reply]],
+    timeout_ms: int | None = None,
+    argv: list[bytes] | None = None,
+) -> Reply:
+    """Blocks the client until `work` has ended. A timeout of 0 means none. `argv` replaces its request."""
+    return run_calls(ctx, FanOut(ctx, timeout_ms, argv or ctx.argv).run(work))
 
 
 class FanOut:
-    def __init__(self, ctx: Context, timeout_ms: int | None) -> None:
+    def __init__(self, ctx: Context, timeout_ms: int | None, argv: list[bytes]) -> None:
         assert ctx.server.core is not None
-        self._ctx, self._core, self._argv = ctx, ctx.server.core, ctx.argv
+        self._ctx, self._core, self._argv = ctx, ctx.server.core, argv
         self._now_ms = ctx.clock.monotonic_ms
         limit_ms = DEFAULT_TIMEOUT_MS if timeout_ms is None else timeout_ms or _NO_TIMEOUT_MS
         self._deadline_ms = self._now_ms() + min(limit_ms, _NO_TIMEOUT_MS) + _GRACE_MS
         self.definitions = NO_DEFINITIONS
         """The newest that an owner of slots has. This node's own may be outdated, or from a lost change."""
         self._known = ctx.server.search.definitions()
+        self._statistics, self._has_answers = WANTED, False
         self._obstacles: dict[str, bytes] = {}
-        self._stuck_ms = self._lasting_ms = self._held_bytes = 0
+        self._stuck_ms = self._lasting_ms = 0
+        self.budget = Budget(ctx.server.queries.memory)
+        """Counts the parts, until the next call that returns some."""
 
     def run(self, work: Callable[[FanOut], Calls[Reply]]) -> Calls[Reply]:
-        steps = work(self)
+        """Between its calls, a request takes turns with other large queries."""
+        steps, running = work(self), self.budget.memory.running
         try:
             while True:
-                step = next(steps)
-                if step is None and self._now_ms() > self._deadline_ms and not self._obstacles:
+                step = POSTPONE if self.budget.must_wait() else next(steps)
+                if step is not None and step is not POSTPONE:
+                    running.pop(self.budget, None)
+                elif self._now_ms() > self._deadline_ms and not self._obstacles:
                     return TIMED_OUT
+                else:
+                    running[self.budget] = None
                 yield step
         except StopIteration as end:
             reply: Reply = end.value
             return reply
         finally:
             steps.close()
-            self.release()
+            running.pop(self.budget, None)
+            self.budget.close()
 
     def gather(self, task: bytes | Callable[[str], bytes] = b"") -> Calls[list[Part]]:
         """Runs the request on each document once, under one definition of its index. Raises a shard's error.
 
-        `task` can depend on the node id. The parts count as reply memory until the next call.
+        `task` can depend on the node id.
         """
-        name = self._argv[1]
-        parts = yield from self._cover(task, ALL_SLOTS, lambda each: each.of_index(name))
+        coverage = yield from self._cover_index(task)
+        if any(coverage.statistics) and not coverage.error:
+            self._statistics = yield from self._sum_statistics(coverage.statistics)
+            coverage = yield from self._cover_index(task)
+        parts = coverage.checked_parts()
         if self._ctx.session.restricted_user is not None:
             check_access(self._ctx, self.schema())
         return parts
 
+    def _cover_index(self, task: bytes | Callable[[str], bytes]) -> Calls[Coverage]:
+        """If all documents are in one slot, it asks only its owner, unless that knows another definition."""
+        name, search = self._argv[1], self._ctx.server.search
+        index, own = search.find(name), search.definitions().of_index(name)
+        owner = None if index is None or index.schema.slot is None else self._core.owners[index.schema.slot]
+        if owner is not None:
+            coverage = yield from self._cover(task, owner.owned, lambda each: each.of_index(name))
+        if owner is None or self.definitions.of_index(name) != own:
+            coverage = yield from self._cover(task, ALL_SLOTS, lambda each: each.of_index(name))
+        self._has_answers = True
+        return coverage
+
+    def _sum_statistics(self, parts: list[bytes]) -> Steps[bytes]:
+        """If a node of an older release has answered, each shard keeps to its own."""
+        total = Statistics(self.budget)
+        for encoded in parts:
+            if not encoded:
+                return b""
+            yield from total.add(encoded)
+        return (yield from total.encode())
+
     def spread(self, task: bytes = b"", slots: int = ALL_SLOTS) -> Calls[list[Part]]:
         """Runs the request on the owners of `slots`, once each has `definitions` or later ones."""
         floor = self.definitions.version
-        return self._cover(task, slots, lambda each: each.version >= floor)
+        return (yield from self._cover(task, slots, lambda each: each.version >= floor)).checked_parts()
 
     def resolve_alias(self) -> bytes:
         """Makes later requests name the index itself, since its alias may move meanwhile."""
@@ -125,9 +175,9 @@ class FanOut:
 
     def _cover(
         self, task: bytes | Callable[[str], bytes], slots: int, aspect: Callable[[Definitions], object]
-    ) -> Calls[list[Part]]:
+    ) -> Calls[Coverage]:
         """An answer counts only if the `aspect` of its definitions is that of the newest ones."""
-        self.release()
+        self.budget.close()
         coverage, self._stuck_ms, rounds = Coverage(slots), 0, 0
         while True:
             expected, left = aspect(self.definitions), coverage.left
@@ -143,9 +193,7 @@ class FanOut:
                     offers.append(NodeCall(node_id, [OFFER, self.definitions.encoded]))
             if not coverage.left:
                 self._known = self.definitions
-                if coverage.error:
-                    raise CommandError(coverage.error)
-                return coverage.parts
+                return coverage
             if offers:
                 yield NodeCalls(offers, self._deadline_ms - self._now_ms())
                 for call in offers:
@@ -163,28 +211,37 @@ class FanOut:
         }
         for slot, (node_id, _) in targets.items():
             wanted[node_id] = wanted.get(node_id, 0) | 1 << slot
-        questions = {}
+        questions, statistics = {}, self._statistics
+        is_alone = len(wanted) == 1 and not coverage.parts
+        if (is_alone and statistics == WANTED) or not all(map(self._shares_statistics, wanted)):
+            statistics = b""
         for node_id, slots in wanted.items():
             followed = {slot: epoch for slot, (target_id, epoch) in targets.items() if target_id == node_id}
             skipped = [key for slot, keys in coverage.skipped.items() if slots >> slot & 1 for key in keys]
             text = task(node_id) if callable(task) else task
-            questions[node_id] = Question(self._known.version, text, slots, followed, skipped)
+            questions[node_id] = Question(self._known.version, text, slots, followed, skipped, statistics)
         return questions
+
+    def _shares_statistics(self, node_id: str) -> bool:
+        peer = self._core.peers.get(node_id)
+        return peer is not None and peer.supports(Capability.SCORE_STATISTICS)
 
     def _ask(self, questions: dict[str, Question]) -> Calls[list[tuple[str, int, Definitions, Answer]]]:
         """Returns the answers that cover any slots, with those slots and the shard's definitions."""
         calls = [NodeCall(node_id, self._argv, each.encode()) for node_id, each in questions.items()]
         if calls:
-            yield NodeCalls(calls, self._deadline_ms - self._now_ms())
+            yield NodeCalls(calls, self._deadline_ms - self._now_ms(), self.budget)
         answers, known = [], self._known
         self._obstacles = {call.node_id: call.obstacle for call in calls if call.obstacle}
-        size_bytes = sum([sum(map(len, call.reply)) for call in calls])
-        self._hold(size_bytes)
+        # The merge makes a second copy of the replies.
+        self.budget.hold_result(sum([sum(map(len, call.reply)) for call in calls]))
         for call in calls:
             items = yield from self._read(call)
             if items is None:
                 continue
             answer = Answer(*items[: len(Answer._fields)])
+            if answer.error:
+                answer = answer._replace(error=self._attributed(call.node_id, answer.error))
             if answer.error.startswith(_TEMPORARY):
                 self._obstacles[call.node_id] = answer.error
             elif slots := questions[call.node_id].slots ^ decode_slots(answer.declined):
@@ -205,22 +262,19 @@ class FanOut:
         call.reply = ()
         if replies and type(error := replies[0]) is ErrorReply:
             if not error.startswith(_TEMPORARY):
-                raise CommandError(error)
+                raise CommandError(self._attributed(call.node_id, error))
             call.obstacle = error
         if call.obstacle:
             self._obstacles[call.node_id] = call.obstacle
             return None
         return replies[0]
 
-    def _hold(self, size_bytes: int) -> None:
-        total_bytes = self._held_bytes + size_bytes
-        self.release()
-        self._ctx.server.search.replies.hold(total_bytes)
-        self._held_bytes = total_bytes
-
-    def release(self) -> None:
-        self._ctx.server.search.replies.release(self._held_bytes)
-        self._held_bytes = 0
+    def _attributed(self, node_id: str, error: bytes) -> bytes:
+        """During an upgrade, a shard can refuse a command or option that this node has."""
+        peer = self._core.peers.get(node_id)
+        if peer is None or not peer.lacks(Capability.SCORE_STATISTICS) or not _NOT_KNOWN.search(error):
+            return error
+        return b"%b (from %b, which runs an older release)" % (error.rstrip(), peer.client_address.encode())
 
     def _pause_ms(self, left: int) -> int:
         """Returns the wait before another round, or raises CommandError if the time is up."""
@@ -234,6 +288,8 @@ class FanOut:
             end_ms = min(end_ms, self._lasting_ms + BRIEF_WAIT_MS)
         elif not self._obstacles:  # A tunnel that reopens after a refusal is no progress.
             self._lasting_ms = 0
+        if now_ms >= self._deadline_ms and self._has_answers and not is_lasting:
+            raise CommandError(TIMED_OUT)  # In each round, a shard allows itself the whole TIMEOUT.
         if now_ms >= end_ms:
             raise CommandError(self._with_address(*lasting[0]) if lasting else self._unanswered(left))
         return min(1 + (now_ms - self._stuck_ms) // 4, _PAUSE_MAX_MS, end_ms - now_ms)

@@ -19,18 +19,23 @@ class Question(NamedTuple):
     """The slots whose source has answered during a key-by-key move, with that node's config epoch."""
     skipped: Sequence[bytes]
     """The keys for which those sources have answered."""
+    statistics: bytes = b""
+    """WANTED, or the encoded Statistics of all shards. Only for nodes with Capability.SCORE_STATISTICS."""
 
     def encode(self) -> list[bytes]:
         followed = b" ".join([b"%d %d" % each for each in self.followed.items()])
+        if self.statistics:
+            followed += b";" + self.statistics
         return [self.version, self.task, encode_slots(self.slots), followed, *self.skipped]
 
     @classmethod
     def decode(cls, note: Sequence[bytes]) -> Question:
         followed = {}
-        if note[3]:
-            numbers = map(int, note[3].split())
+        moves, _, statistics = note[3].partition(b";")
+        if moves:
+            numbers = map(int, moves.split())
             followed = dict(zip(numbers, numbers, strict=True))
-        return cls(note[0], note[1], decode_slots(note[2]), followed, note[4:])
+        return cls(note[0], note[1], decode_slots(note[2]), followed, note[4:], statistics)
 
 
 class Answer(NamedTuple):
@@ -46,6 +51,8 @@ class Answer(NamedTuple):
     """Each slot that is leaving key by key, its target's node id, and the keys for which this answers."""
     error: bytes
     chunks: list[bytes]
+    statistics: bytes = b""
+    """If they were WANTED and the query needs them, they come instead of the chunks."""
     """The shard's part of the result, in the command's own format."""
 
 

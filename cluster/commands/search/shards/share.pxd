@@ -8,7 +8,7 @@ cdef class Share:
     cdef public object question, definitions, slots
     cdef Context _ctx
     cdef object _core, _database
-    cdef list _moving
+    cdef list _moving, _leaving
 
     cdef _served(self)
     cdef _visible(self)

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import chain, filterfalse
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from starling.cluster.commands.search.access import find_index, run_query
 from starling.cluster.commands.search.shards.messages import Answer, Question, encode_slots
+from starling.cluster.search.ranking.statistics import WANTED, Statistics
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.slotset import without
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
@@ -19,22 +21,54 @@ if TYPE_CHECKING:
 
     from starling.cluster.search.indexing.index import Index
     from starling.cluster.search.indexing.snapshot import Snapshot
+    from starling.cluster.search.query.tree import Node
     from starling.cluster.search.steps import Steps
 
     Work = Callable[[Snapshot], Steps[list[bytes]]]
 
+_LISTED_KEYS_MAX: Final = 1000
+"""Of a larger slot that is leaving, an answer lists only the keys that match."""
 _NESTED: Final = "ERR In a sharded cluster, FT commands cannot run in a transaction or script"
+
+
+class Prepared(NamedTuple):
+    """A shard's side of a query."""
+
+    work: Work
+    timeout_ms: int | None = None
+    scored: Node | None = None
+    """The query, if its scores need the statistics of all shards."""
+
+
+def refuse_nested(ctx: Context) -> None:
+    if ctx.server.runner.is_nested():
+        raise CommandError(_NESTED)
 
 
 def share_of(ctx: Context) -> Share | None:
     """Returns None if this node is the entry node of the request. Only for a sharded cluster."""
-    if ctx.server.runner.is_nested():
-        raise CommandError(_NESTED)
+    refuse_nested(ctx)
     stream = ctx.session.origin.stream
     if stream is None:
         return None
     note, stream.note = stream.note, ()
+    _require_capable_shards(ctx)
     return Share(ctx, Question.decode(note))
+
+
+def _require_capable_shards(ctx: Context) -> None:
+    """The entry node would pass the definitions on to an older shard, which would skip some of them, and
+    could then offer the rest to the cluster as the newest version.
+    """
+    core = ctx.server.core
+    assert core is not None
+    for node_id, lacking in core.members.lacking.items():
+        peer = core.peers[node_id]
+        is_asked = peer.owned or node_id in core.migrating.values()
+        if is_asked and lacking & ctx.server.search.definitions().capability:
+            raise CommandError(
+                f"ERR Search needs all nodes, and {peer.client_address} runs an older release. Upgrade it"
+            )
 
 
 class Share:
@@ -46,36 +80,51 @@ class Share:
         self.slots = self._served()
         """Those that the reply answers for."""
         self._moving: list[Any] = []
+        self._leaving: list[tuple[list[bytes], BitMap]] = []
+        """For each large slot in `_moving`, its list of keys, and the ids of its documents."""
 
-    def reply(self, chunks: Iterable[bytes] = (), error: bytes = b"") -> Reply:
+    def reply(self, chunks: Iterable[bytes] = (), error: bytes = b"", statistics: bytes = b"") -> Reply:
         """An error needs the rest too, because it may come from outdated definitions."""
         me, own = self._core.me, self.definitions
         encoded = None if own.version == self.question.version else own.encoded
         declined = encode_slots(self.question.slots ^ self.slots)
         owns_slots = int(me.owned > 0)
-        answer = Answer(encoded, owns_slots, me.config_epoch, declined, self._moving, bytes(error), [*chunks])
+        answer = Answer(
+            encoded, owns_slots, me.config_epoch, declined, self._moving, bytes(error), [*chunks], statistics
+        )
         items: list[Any] = list(answer)
         return items
 
-    def query(self, missing: bytes, prepare: Callable[[Index], tuple[Work, int | None]]) -> Reply:
-        """Runs a query on this share's documents. `prepare` returns the work and its timeout."""
+    def query(self, missing: bytes, prepare: Callable[[Index], Prepared]) -> Reply:
+        """Runs a query on this share's documents, or counts their statistics if those are wanted first."""
         if not self.slots:
             return self.reply()
         try:
             index = find_index(self._ctx, self._ctx.argv[1], missing)
-            work, timeout_ms = prepare(index)
+            work, timeout_ms, scored = prepare(index)
         except CommandError as error:
             return self.reply(error=error.reply)
-        schema = index.schema
+        schema, statistics = index.schema, b"" if scored is None else self.question.statistics
 
         def restricted(snapshot: Snapshot) -> Steps[Reply]:
             if snapshot.schema is not schema:
-                raise CommandError("TRYAGAIN The index was altered during the query")
+                # FT.ALTER has outdated `definitions`. The entry node asks again for declined slots.
+                self.slots, self._moving = 0, []
+                return self.reply()
             snapshot.live = self.restrict(index, snapshot.live)
             try:
-                return self.reply((yield from work(snapshot)))
+                if scored is not None and statistics == WANTED:
+                    from starling.cluster.search.ranking.counting import encoded_statistics
+
+                    return self.reply(statistics=(yield from encoded_statistics(scored, snapshot)))
+                if statistics:
+                    snapshot.statistics = Statistics(snapshot.budget)
+                    yield from snapshot.statistics.add(statistics)
+                chunks = yield from work(snapshot)
             except CommandError as error:
                 return self.reply(error=error.reply)
+            self.list_leaving(snapshot.keys, snapshot.matches)
+            return self.reply(chunks)
 
         return run_query(self._ctx, index, restricted, timeout_ms)
 
@@ -94,38 +143,55 @@ class Share:
                 served |= 1 << slot
         return served & question.slots
 
-    def narrow(self, prefixes: tuple[bytes, ...] = ()) -> None:
+    def narrow(self, index: Index | None = None) -> None:
         """Gives up the slots that have left since the request began, and notes those that are leaving."""
-        core, in_doubt = self._core, self._ctx.server.slot_state.in_doubt.by_slot
+        core, server = self._core, self._ctx.server
         self.slots &= self._served()
+        self._moving, self._leaving = [], []
         for slot, target_id in core.migrating.items():
             if slotset.contains(self.slots, slot):
-                keys = chain(self._database.slots[slot], in_doubt.get(slot, ()))
-                self._moving.append(
-                    [slot, target_id.encode(), [key for key in keys if key.startswith(prefixes)]]
-                )
+                keys: list[bytes] = []
+                self._moving.append([slot, target_id.encode(), keys])
+                if index is None:
+                    continue
+                unsure = chain(server.slot_state.in_doubt.by_slot.get(slot, ()), server.in_transfer)
+                keys += [key for key in unsure if key_slot(key) == slot]
+                if self._database.slot_count(slot) > _LISTED_KEYS_MAX:
+                    self._leaving.append((keys, self._ids_in(index, 1 << slot).copy()))
+                else:
+                    keys += [
+                        key for key in self._database.slots[slot] if key.startswith(index.schema.prefixes)
+                    ]
+
+    def list_leaving(self, keys: list[bytes], matches: BitMap | None) -> None:
+        """Call it after restrict(), with the documents that the answer has counted."""
+        for listed, ids in self._leaving:
+            listed += [keys[id_] for id_ in ids & matches] if matches else ()
 
     def restrict(self, index: Index, live: BitMap) -> BitMap:
         """Returns this share's documents. No other client may run between catching up and this call."""
-        self.narrow(index.schema.prefixes)
+        self.narrow(index)
         others = self._visible() ^ self.slots
         if others and others.bit_count() > self.slots.bit_count():
-            live = live & index.contents.ids_of(self._keys_in(self.slots))
+            live = live & self._ids_in(index, self.slots)
         elif others:
-            live = live - index.contents.ids_of(self._keys_in(others))
+            live = live - self._ids_in(index, others)
+        elif not self._moving:
+            index.contents.by_slots.clear()
         return live - index.contents.ids_of(self.question.skipped) if self.question.skipped else live
 
-    def _keys_in(self, slots: int) -> Iterable[bytes]:
-        return chain.from_iterable(map(self._database.slots.__getitem__, slotset.to_slots(slots)))
+    def _ids_in(self, index: Index, slots: int) -> BitMap:
+        tables = self._database.slots
+        return index.contents.ids_in(slots, lambda: chain(*map(tables.__getitem__, slotset.to_slots(slots))))
 
     def _visible(self) -> int:
         """Returns the slots that can have documents here. Those of a lost slot stay for a while."""
-        core, search = self._core, self._ctx.server.search
-        if search.visible_slots[0] != core.inputs.value:
+        core, queries = self._core, self._ctx.server.queries
+        if queries.visible_slots[0] != core.inputs.value:
             unserved = filterfalse(core.serving.__getitem__, self._database.filled_slots())
             stray = set(unserved) - self._database.hidden_slots
-            search.visible_slots = (
+            queries.visible_slots = (
                 core.inputs.value,
                 core.me.owned | slotset.from_slots([*stray, *core.importing]),
             )
-        return search.visible_slots[1]
+        return queries.visible_slots[1]

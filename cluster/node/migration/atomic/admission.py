@@ -100,3 +100,8 @@ def evictable_share(server: Server) -> float:
         return 0.0
     expiring = sum([len(each.expiry) for each in server.databases])
     return expiring / keys if policy.startswith("volatile") and keys else 1.0
+
+
+def index_bytes_per_key(server: Server) -> int:
+    """Estimates what the search indexes of a migration's target will need for each key of this node."""
+    return server.search.totals().memory_bytes // max(len(server.databases[0]), 1)

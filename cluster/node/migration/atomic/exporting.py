@@ -15,6 +15,7 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_commands import HoldSlots, StartExport
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic import handshake
+from starling.cluster.node.migration.atomic.admission import index_bytes_per_key
 from starling.cluster.node.migration.atomic.bandwidth import Bandwidth
 from starling.cluster.node.migration.atomic.job import CLOSE_WAIT_MS, KEEPALIVE_MS, TRANSIENT, Job, JobContext
 from starling.cluster.node.migration.atomic.snapshot import snapshot_frames
@@ -170,6 +171,9 @@ class ExportJob(Job):
     # The snapshot
 
     def _take_snapshot(self) -> None:
+        needed = self._server.search.definitions().capability
+        if self._core.members.lacking.get(self.task.target_id, 0) & needed & ~Capability.SEARCH:
+            raise CommandRefused("The target's older release cannot keep the search indexes. Upgrade it")
         database = self._server.databases[0]
         slots = list(filter(database.slot_count, slotset.to_slots(self.task.slots)))
         self.task.total_keys = sum(map(database.slot_count, slots))
@@ -182,6 +186,7 @@ class ExportJob(Job):
             frame_bytes=self._frame_bytes,
             measures_all=self._target_has_limit,
             count=self._progress.count,
+            index_bytes_per_key=index_bytes_per_key(self._server),
         )
         if not slots:
             self._child_wrote(b"".join(produce()))

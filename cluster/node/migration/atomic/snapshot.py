@@ -40,14 +40,16 @@ def snapshot_frames(
     frame_bytes: int,
     measures_all: bool,
     count: Callable[[int], None],
+    index_bytes_per_key: int = 0,
 ) -> Iterator[bytes]:
     """Yields the encoded frames of a snapshot of the non-empty `slots`.
 
     A frame has about `frame_bytes` bytes. The memory use in the first frame is based on every key if
     `measures_all` is set, and otherwise on a sample. `count` is called with the number of keys in each frame.
     """
-    size = b"%d" % _memory_bytes(database, slots, measures_all)
-    yield Frame(FrameKind.SIZE, size, sum(map(database.slot_count, slots))).encode()
+    total_keys = sum(map(database.slot_count, slots))
+    size_bytes = _memory_bytes(database, slots, measures_all) + total_keys * index_bytes_per_key
+    yield Frame(FrameKind.SIZE, b"%d" % size_bytes, total_keys).encode()
     out, keys = bytearray(), 0
     for slot in slots:
         for argv, completed in _slot_pieces(database, slot, frame_bytes):

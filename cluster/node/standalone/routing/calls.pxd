@@ -6,13 +6,12 @@ from starling.cluster.node.standalone.routing.request cimport Request
 
 @cython.final
 cdef class Caller:
-    cdef object _tunnels, _session, _link, _memory, _done, _timer, _used_ms, _held_bytes
+    cdef object _tunnels, _session, _link, _budget, _next_budget, _done, _timer, _used_ms
     cdef Replies _replies
     cdef dict _streams
     cdef list _fields, _open
 
     cdef _stream_to(self, node_id)
     cdef _send(self, NodeStream stream, call)
-    cdef _release(self)
     @cython.locals(request=Request)
     cpdef _end(self, obstacle=*)

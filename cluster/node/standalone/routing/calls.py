@@ -10,6 +10,7 @@ from starling.cluster.node.standalone.routing.node_stream import LOST, NodeStrea
 from starling.cluster.node.standalone.routing.request import Request, for_node
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.world import Link, Timer
+from starling.cluster.search.budget import Budget
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import CommandError
@@ -24,14 +25,15 @@ class Caller:
 
     def __init__(self, tunnels: Tunnels, session: Session | None = None, link: Link | None = None) -> None:
         self._tunnels, self._session, self._link = tunnels, session, link
-        self._memory = tunnels.server.search.replies
+        self._budget = Budget(tunnels.server.queries.memory)
         self._replies = Replies(self._changed)
         self._streams: dict[str, NodeStream] = {}
         self._fields: list[bytes] = []
         self._open: list[tuple[NodeCall, Request]] = []
         self._done: Callable[[], None] | None = None
+        self._next_budget: Budget | None = None
         self._timer: Timer | None = None
-        self._used_ms = self._held_bytes = 0
+        self._used_ms = 0
 
     @property
     def is_busy(self) -> bool:
@@ -56,7 +58,7 @@ class Caller:
             else:
                 self._send(stream, call)
         world = self._tunnels.world
-        self._used_ms, self._done = world.now_ms(), done
+        self._used_ms, self._done, self._next_budget = world.now_ms(), done, calls.budget
         limit_ms = calls.limit_ms if self._open or not calls.calls else 0
         self._timer = world.call_at(self._used_ms + max(limit_ms, 0), self._end)
 
@@ -97,16 +99,10 @@ class Caller:
         if self._open and not [1 for _, request in self._open if request.is_sent]:
             self._end()
         elif self._open:
-            self._release()
             try:
-                self._memory.hold(self._replies.size_bytes)
-                self._held_bytes = self._replies.size_bytes
+                self._budget.hold_part(self._replies.size_bytes - self._budget.held_bytes)
             except CommandError as error:
                 self._end(error.reply)
-
-    def _release(self) -> None:
-        self._memory.release(self._held_bytes)
-        self._held_bytes = 0
 
     def _end(self, obstacle: bytes = b"") -> None:
         """Aborts the streams that owe a reply, which cancels their work."""
@@ -122,8 +118,10 @@ class Caller:
                 call.obstacle = obstacle or request.obstacle or self._tunnels.no_answer(call.node_id)
             else:
                 call.reply = request.reply
+                if self._next_budget is not None:
+                    self._next_budget.hold_result(sum(map(len, call.reply)))
             self._replies.discard(request)
         self._open, self._replies.size_bytes = [], 0
         self._replies.paused.clear()
-        self._release()
+        self._budget.close()
         done()

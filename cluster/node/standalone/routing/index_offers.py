@@ -1,4 +1,7 @@
-"""Brings the definitions of the search indexes to new and restarted primaries, before a query needs them."""
+"""Brings the definitions of the search indexes to new and restarted primaries, before a query needs them.
+
+The other shards also offer theirs to the first, because it may have restarted from old files.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,6 @@ from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.server.index_definitions import OFFER
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.search_definitions import NO_DEFINITIONS
 
 _LIMIT_MS: Final = 2000
@@ -31,7 +33,7 @@ class IndexOffers:
             return
         if not (core.me.owned and core.is_ok) or self._tunnels.server.loading:
             return
-        if any(each & Capability.SEARCH for each in core.members.lacking.values()):
+        if any(each & definitions.capability for each in core.members.lacking.values()):
             return
         states = {
             peer.node_id: (definitions.version, peer.incarnation, peer.config_epoch, peer.owned > 0)

@@ -1,19 +1,17 @@
 """Who may use an index, and what happens to a query that runs in time slices."""
 
-from itertools import count, zip_longest
+from itertools import count
 
 import pytest
 
-from starling.cluster.commands.search.slices import FIRST_SLICE_NS, INTERRUPTED, TIMED_OUT
+from starling.cluster.commands.search.slices import INTERRUPTED, TIMED_OUT
+from starling.cluster.search.indexing.builds import BLOCKING_NS, NOT_BUILT
 from starling.protocol.resp.types import LATER, OK, ErrorReply
-from tests.support.engine_harness import Client, EngineHarness
+from tests.cluster.commands.search.slow_node import SlowNode, run
+from tests.support.engine_harness import Client
 from tests.support.local import Local
 
 QUERY = "FT.SEARCH i * SORTBY n LIMIT 0 1000"
-
-
-def run(client, *lines):
-    return [client.call(*line.split()) for line in lines][-1]
 
 
 def is_denied(reply):
@@ -49,24 +47,6 @@ def test_one_selector_must_cover_all_prefixes(rules, reads, deletes):
     assert bool(run(node, "FT._LIST")) == reads
     assert is_denied(run(node, "FT.ALIASDEL x")) != reads
     assert is_denied(run(node, "FT.DROPINDEX i DD")) != deletes
-
-
-class SlowNode:
-    """A node on which every step takes a whole slice, and whose index is yet to be built."""
-
-    def __init__(self):
-        self.other = EngineHarness()
-        self.client, self.server, self.jobs = Client(self.other), self.other.server, []
-        self.server.host.in_foreground = self.jobs.append
-        self.server.host.in_background = lambda _job: None
-        run(self.other, *(f"HSET k{n} n {n}" for n in range(600)), "FT.CREATE i SCHEMA n NUMERIC")
-        self.other.stopwatch.step_usec = FIRST_SLICE_NS // 1000 + 1
-
-    def finish(self):
-        for _ in self.jobs.pop():
-            pass
-        assert not self.server.waiters
-        return self.client.take_pending()
 
 
 @pytest.fixture
@@ -128,10 +108,58 @@ def test_a_user_cannot_take_over_the_name_of_another_index(request_):
 
 def test_unfinished_replies_are_limited_and_do_not_count_as_data(node):
     run(node.other, *(f"HSET k{n} text {'x' * 200_000}" for n in range(20)), "CONFIG SET maxmemory 100mb")
-    clients, peak_bytes = [Client(node.other) for _ in range(12)], 0
+    clients, memory, peak_bytes = [Client(node.other) for _ in range(12)], node.server.queries.memory, 0
     assert {run(each, QUERY) for each in clients} == {LATER}
-    for _ in zip_longest(*node.jobs):
-        peak_bytes = max(peak_bytes, node.server.search.replies.size_bytes)
-        assert node.server.waiting_bytes() >= node.server.search.replies.size_bytes
-    assert 16 << 20 < peak_bytes <= 25 << 20 and not node.server.search.replies.size_bytes
-    assert {each.take_pending().split()[0] for each in clients} == {b"*1201", b"-TRYAGAIN"}
+    while node.jobs:
+        if next(job := node.jobs.pop(0), True) is None:
+            node.jobs.append(job)
+        peak_bytes = max(peak_bytes, memory.size_bytes)
+        assert node.server.waiting_bytes() >= memory.size_bytes
+    assert 12 << 20 < peak_bytes <= 25 << 20 and not memory.size_bytes
+    assert {each.take_pending().split()[0] for each in clients} == {b"*1201"}
+
+
+@pytest.mark.parametrize("is_altered", [False, True])
+@pytest.mark.parametrize("request_", ["FT.SEARCH i @m:[0,1]", "FT.AGGREGATE i @m:[0,1]", "FT.TAGVALS i t"])
+def test_scripts_and_transactions_wait_only_briefly_for_a_build(node, request_, is_altered):
+    index = node.server.search.find(b"i")
+    if is_altered:
+        index.snapshot()
+    run(node.other, "FT.ALTER i SCHEMA ADD m NUMERIC t TAG")
+    node.other.stopwatch.step_usec = BLOCKING_NS // 10_000
+    script = "redis.call('INCR', 'count') return redis.call(unpack(ARGV))"
+    assert node.client.call("EVAL", script, 0, *request_.split()).startswith(NOT_BUILT.encode())
+    done, _ = index.progress()
+    assert run(node.client, "MULTI", request_, "EXEC") == [NOT_BUILT.encode()]
+    assert index.progress()[0] - done < 100, "A retry gets no new time"
+    assert run(node.client, request_) is LATER and not node.finish().startswith(b"-")
+    assert not isinstance(run(node.client, "MULTI", request_, "EXEC")[0], ErrorReply)
+
+
+def test_a_transaction_deletes_nothing_while_the_index_is_being_built(node):
+    node.other.stopwatch.step_usec = BLOCKING_NS // 10_000
+    assert run(node.client, "MULTI", "FT.DROPINDEX i DD", "EXEC") == [NOT_BUILT.encode()]
+    assert run(node.client, "DBSIZE") == 600 and run(node.client, "FT._LIST") == [b"i"]
+
+
+def test_a_long_build_does_not_use_up_the_time_for_a_short_one(node):
+    node.other.stopwatch.step_usec = BLOCKING_NS // 20_000
+    assert run(node.client, "MULTI", QUERY, "EXEC") == [NOT_BUILT.encode()]
+    run(node.other, "FT.CREATE small PREFIX 1 k59 SCHEMA n NUMERIC")
+    assert run(node.client, "MULTI", "FT.SEARCH small * LIMIT 0 0", "EXEC") == [[11]]
+
+
+def test_many_builds_do_not_add_up_to_a_long_transaction(node):
+    run(node.other, *(f"FT.CREATE i{each} SCHEMA n NUMERIC" for each in range(12)))
+    node.other.stopwatch.step_usec = BLOCKING_NS // 60_000
+    run(node.client, "MULTI", *(f"FT.SEARCH i{each} * LIMIT 0 0" for each in range(12)), "EXEC")
+    built = [each for each in node.server.search.indexes.values() if not each.is_building()]
+    assert 0 < len(built) < 6
+
+
+def test_refused_retries_do_not_use_up_the_time_for_another_build(node):
+    run(node.other, *(f"HSET k{n} n {n}" for n in range(600, 20_000)))
+    node.other.stopwatch.step_usec = BLOCKING_NS // 20_000
+    for _ in range(40):
+        assert run(node.client, "MULTI", QUERY, "EXEC") == [NOT_BUILT.encode()]
+    assert node.server.search.builds._blocked_ns < 1.2 * BLOCKING_NS

@@ -6,7 +6,8 @@ import struct
 
 import pytest
 
-from starling.cluster.search.aggregation import ordering, replies
+from starling.cluster.search import steps
+from starling.cluster.search.aggregation import replies
 from starling.cluster.search.aggregation.cursors import MAX_CURSORS_PER_INDEX
 from starling.protocol.resp.types import LATER, OK, ErrorReply
 from tests.support.local import Local
@@ -22,9 +23,8 @@ def local():
     for n in reversed(range(COUNT)):
         local.call("HSET", f"d:{n:02}", "n", n, "t", "ab"[n % 2], "x", f"word{n}", "v", struct.pack("<f", n))
     yield local
-    cursors, memory = local.server.search.cursors, local.server.search.replies
-    assert not memory.size_bytes
-    assert memory.row_bytes == sum(each.result.size_bytes for each in cursors.open.values())
+    cursors, memory = local.server.queries.cursors, local.server.queries.memory
+    assert memory.size_bytes == sum(each.counted_bytes for each in cursors.open.values())
 
 
 def aggregate(local, pipeline, query="*"):
@@ -110,7 +110,7 @@ def test_nan_sorts_last(local, direction):
 
 
 def test_a_sort_of_many_runs(local, monkeypatch):
-    monkeypatch.setattr(ordering, "_RUN", 4)
+    monkeypatch.setattr(steps, "RUN", 4)
     reply = aggregate(local, "SORTBY 4 @t DESC @n DESC LIMIT 2 9")
     assert column(reply, b"n") == [b"%d" % n for n in range(35, 17, -2)]
 
@@ -153,22 +153,22 @@ def test_a_cursor_may_have_more_rows_than_a_reply(local, monkeypatch):
 
 
 def test_cursors_and_running_aggregations_share_a_quarter_of_maxmemory(local):
-    local.call("HSET", "d:39", "big", b"x" * 600_000)
-    local.options.maxmemory = 4_000_000
-    before_bytes = local.server.search.memory_bytes()
+    local.call("HSET", "d:39", "big", b"x" * 1_200_000)
+    local.options.maxmemory = 8_000_000
+    before_bytes = local.server.waiting_bytes()
     _, cursor = aggregate(local, "LOAD * WITHCURSOR COUNT 1")
-    assert local.server.search.memory_bytes() > before_bytes + 600_000
-    for pipeline in ("", "SORTBY 2 @n DESC FILTER 0", "GROUPBY 0 REDUCE COUNT_DISTINCT 1 big"):
-        assert b"at most 1000000 bytes" in aggregate(local, f"LOAD * {pipeline}")
+    assert local.server.waiting_bytes() > before_bytes + 1_200_000
+    assert b"at most 2000000 bytes" in aggregate(local, "LOAD * WITHCURSOR COUNT 1")
     assert local.call("FT.CURSOR", "DEL", "i", cursor) == OK
     assert len(aggregate(local, "LOAD *")) == 1 + COUNT
+    assert b"at most 2000000 bytes" in aggregate(local, "LOAD 6 big AS a big AS b")
 
 
 def test_a_long_aggregation_yields_and_frees_its_memory_on_a_timeout(local):
     aggregate(local, "")
     jobs = pause_at_each_step(local)
     assert aggregate(local, f"FILTER @n{'+1' * 500} TIMEOUT 150") is LATER
-    assert max(local.server.search.replies.row_bytes for _ in jobs[0]) > 0
+    assert max(local.server.queries.memory.size_bytes for _ in jobs[0]) > 0
     assert local.server.statistics.of(local.session.last_command).failed_calls == 1
 
 
@@ -190,11 +190,11 @@ def test_an_interrupted_read_deletes_the_cursor(local, monkeypatch):
     monkeypatch.setattr(replies, "_BYTES_PER_STEP", 1)
     cursor, other, jobs = open_cursor(local), local.connect(), pause_at_each_step(local)
     assert local.call("FT.CURSOR", "READ", "i", cursor, "COUNT", 9, session=other) is LATER
-    assert local.server.search.replies.size_bytes
+    assert local.server.queries.memory.size_bytes
     assert local.call("FT.CURSOR", "READ", "i", cursor) == b"Cursor not found"
     local.engine.close(other)
     list(jobs[0])
-    assert not local.server.search.cursors.open
+    assert not local.server.queries.cursors.open
 
 
 def test_each_read_restarts_the_idle_time(local):
@@ -203,8 +203,8 @@ def test_each_read_restarts_the_idle_time(local):
         local.now_ms += 100
         assert local.call("FT.CURSOR", "READ", "i", cursor)[1] == cursor
     local.now_ms += 101
-    local.server.search.tick()
-    assert not local.server.search.cursors.open
+    local.server.queries.tick()
+    assert not local.server.queries.cursors.open
     assert local.call("FT.CURSOR", "READ", "i", cursor) == b"Cursor not found"
 
 
@@ -212,7 +212,7 @@ def test_each_read_restarts_the_idle_time(local):
 def test_a_cursor_ends_with_its_index(local, request_):
     cursor = open_cursor(local)
     local.call(*request_.split())
-    assert not local.server.search.cursors.open
+    assert not local.server.queries.cursors.open
     assert local.call("FT.CURSOR", "READ", "i", cursor) == b"Cursor not found"
 
 

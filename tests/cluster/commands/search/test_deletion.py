@@ -52,7 +52,7 @@ def test_keys_that_are_written_meanwhile_stay_on_replicas_too(node):
     for each in (node.other, replica):
         assert sorted(run(each, "KEYS *")) == [first, second, b"new"]
         assert each.call("HLEN", first) == 1
-        assert not (each.server.search or each.server.search.deletions)
+        assert not (each.server.search or each.server.queries.deletions)
 
 
 def test_it_is_atomic_in_a_transaction(node):
@@ -65,7 +65,7 @@ def test_it_waits_for_a_pause_and_outlives_its_client(node):
     assert not node.finish() and run(node.other, "DBSIZE") == len(left)
     node.other.engine.close(node.client.session)
     run(node.other, "CLIENT UNPAUSE")
-    node.server.search.tick()
+    node.server.queries.tick()
     node.finish()
     assert run(node.other, "DBSIZE") == 0 and not node.server.search
 

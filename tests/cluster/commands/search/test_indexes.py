@@ -21,7 +21,8 @@ def run(local, *lines):
 @pytest.mark.parametrize(
     ("definition", "error"),
     [
-        ("FILTER 1 SCHEMA a TAG", b"FILTER is not supported"),
+        ("FILTER @a> SCHEMA a TAG", b"Syntax error at offset 3 near ''"),
+        pytest.param(f"FILTER {'1+' * 8192}1 SCHEMA a TAG", b"FILTER is limited to 16384 bytes", id="long"),
         ("skipinitialscan SCHEMA a TAG", b"SKIPINITIALSCAN is not supported"),
         ("SCHEMA a GEOSHAPE", b"GEOSHAPE is not supported"),
         ("SCHEMA a TEXT PHONETIC dm:en", b"PHONETIC is not supported"),

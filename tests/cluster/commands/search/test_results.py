@@ -57,7 +57,7 @@ REPLIES = {
     "h * LIMIT 1000001 1": "OFFSET exceeds maximum of 1000000",
     "h * FILTER n 1": "FILTER requires 3 arguments",
     "h * GEOFILTER g 1 2 1 x": "Unknown distance unit x",
-    "h * HIGHLIGHT": "ERR HIGHLIGHT is not supported",
+    "h * EXPLAINSCORE": "ERR EXPLAINSCORE is not supported",
 }
 
 

@@ -29,6 +29,12 @@ def test_sections_appear_once_in_a_fixed_order(harness: EngineHarness) -> None:
     assert _info(harness, "nosuch") == ""
 
 
+def test_the_search_fields_have_a_section_of_their_own(harness: EngineHarness) -> None:
+    text = _info(harness, "search")
+    assert "search_number_of_indexes:0" in text and "module:" not in text
+    assert _info(harness, "search", "modules") == _info(harness, "modules")
+
+
 def test_every_line_is_a_title_or_a_field(harness: EngineHarness) -> None:
     lines = [line for line in _info(harness, "all").split("\r\n") if line]
     assert not [line for line in lines if not line.startswith("# ") and ":" not in line]

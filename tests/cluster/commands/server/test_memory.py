@@ -58,6 +58,15 @@ def test_doctor_reports_a_high_peak_and_exceeded_maxmemory(harness: EngineHarnes
     found = harness.client.raw("MEMORY", "DOCTOR")
     assert b"Peak" in found
     assert b"Limit" in found
+    assert b"Search" not in found
+
+
+def test_doctor_says_how_much_of_the_memory_is_indexes(harness: EngineHarness) -> None:
+    harness.call("FT.CREATE", "idx", "SCHEMA", "n", "NUMERIC")
+    harness.host.rss_bytes += 100 << 20
+    assert b"No memory problems" in harness.client.raw("MEMORY", "DOCTOR")
+    harness.call("CONFIG", "SET", "maxmemory", "1mb")
+    assert b"Search: indexes take about" in harness.client.raw("MEMORY", "DOCTOR")
 
 
 def test_purge_and_malloc_stats(harness: EngineHarness) -> None:

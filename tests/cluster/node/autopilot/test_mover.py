@@ -2,6 +2,7 @@
 
 from starling.cluster.node.autopilot.mover import CANCELED
 from starling.protocol.gossip.usage import Metric, Move
+from starling.protocol.keyslot import key_slot
 from tests.cluster.node.autopilot.balancing import Balancing
 from tests.cluster.node.migration.moving import BANDWIDTH
 
@@ -62,6 +63,32 @@ def test_the_target_refuses_slots_that_would_exceed_its_maxmemory():
     cluster.begin(TEN_SLOTS)
     assert cluster.outcome().startswith("OOM The target needs about")
     assert cluster.source_ranges() == ALL
+
+
+def index_words(cluster, *slots):
+    """Stores a text of 20 kB in each slot. Its index takes several times as much."""
+    assert cluster.source.call("FT.CREATE", "idx", "SCHEMA", "text", "TEXT") == b"OK"
+    for slot in slots:
+        key = next(f"doc:{number}" for number in range(1 << 20) if key_slot(b"doc:%d" % number) == slot)
+        cluster.source.call("HSET", key, "text", " ".join(f"{slot}w{number}" for number in range(2000)))
+    cluster.run(2000)
+
+
+def test_the_byte_limit_of_a_move_counts_the_search_indexes():
+    cluster = Balancing()
+    index_words(cluster, 5458, 5455)
+    cluster.begin(Move(Metric.SLOTS, 10, max_bytes=cluster.source.node.server.search.memory_bytes()))
+    assert cluster.outcome() == ""
+    assert cluster.source_ranges() == [(0, 5455)]
+
+
+def test_the_target_refuses_slots_whose_search_indexes_would_exceed_its_maxmemory():
+    cluster = Balancing()
+    index_words(cluster, 5460)
+    used_bytes = cluster.target.node.server.memory.limited_bytes()
+    cluster.configure(cluster.target, "maxmemory", used_bytes + 100_000)
+    cluster.begin(TEN_SLOTS)
+    assert cluster.outcome().startswith("OOM The target needs about")
 
 
 def test_a_step_is_canceled_before_or_during_its_migration():

@@ -7,17 +7,17 @@ import math
 import os
 import tracemalloc
 from itertools import zip_longest
-from types import SimpleNamespace
 
 import numpy as np
 import psutil
 import pytest
 from pyroaring import BitMap
 
-from starling.cluster.search.fields.base import NotIndexable
+from starling.cluster.search.budget import Budget, QueryMemory
+from starling.cluster.search.fields import vector as vector_field
 from starling.cluster.search.fields.vector import VectorIndex
 from starling.cluster.search.query.tree import Everything, Missing, Nearest, VectorRange
-from starling.cluster.search.schema import Field, VectorOptions
+from starling.cluster.search.schema import Field, NotIndexable, VectorOptions
 from starling.cluster.search.vectors import kernels
 from starling.cluster.spec.errors import CommandError
 from starling.testing import Server
@@ -25,7 +25,8 @@ from starling.testing import Server
 pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
 
 METRICS = ["L2", "IP", "COSINE"]
-SNAPSHOT = SimpleNamespace(keys=[b"%05d" % (9999 - id_) for id_ in range(10_000)])
+BUDGET = Budget(QueryMemory(lambda: 0))
+KEYS = [b"%05d" % (9999 - id_) for id_ in range(10_000)]
 
 
 @pytest.fixture(params=[False, True] if getattr(kernels, "USES_AVX2", False) else [False])
@@ -60,21 +61,21 @@ class Vectors:
 
     def steps(self, query, count, options=None, child=None):
         node = Nearest(b"v", self.blob(query), options or {}, b"", count, child or Everything())
-        return self.index.nearest(SNAPSHOT, node, self.live)
+        return self.index.nearest(KEYS, node, self.live, BUDGET)
 
     def nearest(self, query, count=10, options=None, child=None):
         return finished(self.steps(query, count, options, child))
 
     def within(self, query, radius, options=None):
         node = VectorRange(b"v", self.blob(query), options or {}, b"", radius)
-        return finished(self.index.within(SNAPSHOT, node, self.live))
+        return finished(self.index.within(KEYS, node, self.live, BUDGET))
 
 
 def distances(vectors, query, metric="L2"):
     if metric == "L2":
         return np.square(vectors - query).sum(axis=1)
     lengths = np.linalg.norm(vectors, axis=1) * np.linalg.norm(query) if metric == "COSINE" else 1
-    return 1 - np.vecdot(vectors, query) / lengths
+    return 1 - vectors @ query / lengths
 
 
 def normal(*shape):
@@ -289,3 +290,27 @@ def test_a_vector_index_starts_no_threads(monkeypatch) -> None:
         client.hset("key", "v", "ab")
         assert "key" in str(client.execute_command("FT.SEARCH i *"))
         assert process.num_threads() <= before
+
+
+@pytest.mark.usefixtures("each_kernel")
+@pytest.mark.parametrize("element", ["FLOAT32", "FLOAT16"])
+def test_a_narrow_filter_finds_its_rows_after_a_sweep_has_moved_them(element, monkeypatch) -> None:
+    vectors = normal(2500, 20).astype(element.lower()).astype(float)
+    field = Vectors(vectors, algorithm="FLAT", element=element)
+    list(field.index.sweep(BitMap(range(0, 1500, 3))))
+    whole = finished(field.steps(vectors[1], 2500))
+    field.live = BitMap(range(1, 2500, 51))
+    monkeypatch.setattr(vector_field, "_mask", None)
+    assert (
+        list(field.nearest(vectors[1]).items())
+        == [each for each in whole.items() if each[0] in field.live][:10]
+    )
+
+
+def test_json_numbers_are_rounded_as_by_numpy() -> None:
+    field, rng = Vectors([[0] * 50]), np.random.default_rng(1)
+    for _ in range(100):
+        numbers = rng.normal(size=50) * 10.0 ** rng.integers(*rng.choice([(-3, 3), (-40, 30)]), size=50)
+        numbers = [*numbers[:25].astype(np.float32).tolist(), *numbers[25:47].tolist(), 0, -7, 10**17]
+        text = json.dumps(numbers, separators=(",", ":")).encode()
+        assert field.index.from_json([text]) == [field.blob(numbers)]

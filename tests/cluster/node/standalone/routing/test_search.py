@@ -2,11 +2,16 @@
 
 import pytest
 
+from starling.cluster.commands.search.shards import share
+from starling.cluster.commands.search.shards.fan_out import Coverage
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
+from starling.cluster.search.catalog import Catalog
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
+from starling.protocol.gossip.capabilities import Capability
 from starling.tools.admin.client import ServerError
 from starling.tools.admin.migration.retry import is_transient
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import config_set, crash_all, is_error, restart, start_all
 from tests.support.search_shards import CREATE, TAGGED_SLOT, Shards, names
 
@@ -222,3 +227,72 @@ def test_the_entry_node_adds_no_write_acks_of_its_own():
             session, [name, b"idx"], b"OK", session.write_offset, entry.world.now_ms()
         )
         assert (need is not None) == waits
+
+
+def test_queries_go_on_while_the_shards_index_a_new_field(monkeypatch):
+    shards = Shards()
+    for key in shards.keys:
+        shards.ask("HSET", key, "new", "1")
+    shards.check()
+    monkeypatch.setattr(Catalog, "_resume", lambda _: None)
+    assert shards.hosts[1].call("FT.ALTER", "idx", "SCHEMA", "ADD", "new", "NUMERIC") == b"OK"
+    shards.check()
+    assert all(each.node.server.search.totals().building for each in shards.hosts)
+    assert shards.hosts[2].call("FT.SEARCH", "idx", "@new:[1 1]", "LIMIT", "0", "0") == [len(shards.keys)]
+
+
+def test_an_index_can_be_retired_by_an_alias_when_memory_is_full():
+    shards = Shards()
+    entry = shards.hosts[1]
+    assert entry.call("FT.CREATE", "next", *CREATE[2:]) == b"OK"
+    config_set(shards.hosts, "maxmemory", "1")
+    for host in shards.hosts:
+        host.node.server.memory.freed(-1000)  # A simulated node measures no memory.
+    assert is_error(entry.call("FT.CREATE", "third", *CREATE[2:]), b"OOM")
+    for request in ("FT.ALIASADD live idx", "FT.ALIASUPDATE live next", "FT.DROPINDEX idx"):
+        assert entry.call(*request.split()) == b"OK"
+    shards.check(index="live")
+
+
+def test_a_member_without_index_options_is_never_sent_an_index_that_has_them():
+    shards, lean = Shards(), ("NOFREQS", "SCHEMA", "t", "TEXT")
+    first = shards.hosts[0]
+    assert first.call("FT.CREATE", "lean", *lean) == b"OK"
+    old = shards.add_host()
+    old.core.me.capabilities &= ~Capability.INDEX_OPTIONS
+    old.call("CLUSTER", "MEET", first.host, str(PORT))
+    shards.until(
+        lambda: shards.agree() and all(each.core.members.lacking for each in shards.hosts[:3]), 10_000
+    )
+    assert is_error(first.call("FT.CREATE", "more", *lean), b"ERR INDEX_OPTIONS writes are refused")
+    assert b"cluster_older_release_ids" not in first.call("CLUSTER", "INFO")
+    assert first.call("FT.ALIASADD", "live", "idx") == b"OK"
+    old.call("CLUSTER", "MIGRATION", "IMPORT", "0", "4000")
+    shards.run(1000)
+    assert not old.core.me.owned and b"lean" not in names(old)
+    shards.check()
+    for _ in shards.move_by_key(TAGGED_SLOT, first, old):
+        pass
+    assert b"runs an older release" in old.call(*QUERY) and b"lean" not in names(old)
+
+
+def test_a_query_does_not_list_a_large_slot_that_is_moving(monkeypatch):
+    shards, skipped, add = Shards(), [], Coverage.add
+    monkeypatch.setattr(share, "_LISTED_KEYS_MAX", 0)
+
+    def observed(coverage, node_id, slots, answer):
+        skipped.extend(key for *_, keys in answer.moving for key in keys)
+        add(coverage, node_id, slots, answer)
+
+    monkeypatch.setattr(Coverage, "add", observed)
+    for number, _ in enumerate(shards.move_by_key(TAGGED_SLOT, *shards.hosts[:2])):
+        write = "HSET", f"doc:{{b}}{number % 5}", "n", str(100 + number)
+        if shards.hosts[0].call(*write) != 0:
+            assert Connection(shards, shards.hosts[1]).pipeline(["ASKING"], [*write]) == [b"OK", 0]
+        shards.check()
+        info = shards.hosts[2].call("FT.INFO", "idx")
+        assert info[info.index(b"num_docs") + 1] == len(shards.keys)
+        skipped.clear()
+        assert shards.hosts[2].call("FT.SEARCH", "idx", f"@n:[{100 + number} inf]", "LIMIT", "0", "0") == [1]
+        assert len(skipped) <= 1
+    assert not any(host.node.server.search.find(b"idx").contents.by_slots for host in shards.hosts[1:])

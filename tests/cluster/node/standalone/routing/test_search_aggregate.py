@@ -6,7 +6,8 @@ from random import Random
 
 import pytest
 
-from starling.cluster.search.aggregation import sharded
+from starling.cluster.commands.search import batches
+from starling.cluster.search.aggregation import cursors, sharded
 from starling.protocol.resp.reader import ReplyReader
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import is_error
@@ -87,8 +88,7 @@ def test_ties_errors_and_vectors_while_a_slot_moves(protocol, monkeypatch):
             stages = shlex.split(" ".join(rng.sample(STAGES, rng.randint(1, 3))))
             pair.compare(["FT.AGGREGATE", "i", rng.choice(QUERIES), *stages, *options])
     for host in pair.shards.hosts:
-        memory = host.node.server.search.replies
-        assert memory.row_bytes == memory.size_bytes == 0
+        assert host.node.server.queries.memory.size_bytes == 0
 
 
 def test_cursors_check_permissions_and_end_with_their_index():
@@ -102,7 +102,7 @@ def test_cursors_check_permissions_and_end_with_their_index():
         client.call("AUTH", "other", "any")
         assert is_error(client.call(*read), b"NOPERM")
     assert shards.hosts[1].call("FT.DROPINDEX", "idx") == shards.hosts[1].call(*CREATE) == b"OK"
-    shards.until(lambda: not any(host.node.server.search.cursors.open for host in shards.hosts), 1000)
+    shards.until(lambda: not any(host.node.server.queries.cursors.open for host in shards.hosts), 1000)
     assert {host.call(*read) for host, read in reads} == {b"Cursor not found"}
 
 
@@ -114,7 +114,7 @@ def test_a_node_without_the_index_keeps_a_cursor():
     read = "FT.CURSOR", "READ", "idx", str(replica.call(*CURSOR)[1])
     assert replica.call(*read)[0] == [25, [b"__key", b"doc:1"]]
     assert replica.call("FT.DROPINDEX", "idx") == b"OK"
-    shards.until(lambda: not replica.node.server.search.cursors.open, 1000)
+    shards.until(lambda: not replica.node.server.queries.cursors.open, 1000)
 
 
 @pytest.mark.parametrize("stage", ["SORTBY 1 @n MAX 1 LOAD *", "GROUPBY 0 REDUCE AVG 1 @n"])
@@ -165,3 +165,117 @@ def test_a_cursor_reveals_no_unacknowledged_deletion():
     cluster.send(primary.host, "DEL", "doc:1")
     cluster.run(50)
     assert primary.call("FT.CURSOR", "READ", "idx", cursor)[0] == [3, [b"__key", b"doc:1"]]
+
+
+@pytest.fixture
+def _small_batches(monkeypatch):
+    monkeypatch.setattr(batches, "_FIRST_MATCHES", 1)
+    monkeypatch.setattr(cursors, "_BATCH_BYTES_MAX", 1)
+
+
+@pytest.mark.usefixtures("_small_batches")
+@pytest.mark.parametrize("has_older_shard", [False, True])
+def test_a_cursor_streams_from_the_shards_while_a_slot_moves(monkeypatch, has_older_shard):
+    shards, part = Shards(4), batches.Aggregation.part
+    older = shards.hosts[2].node.server.random if has_older_shard else None
+    monkeypatch.setattr(
+        batches.Aggregation,
+        "part",
+        lambda self, task, each: part(self, task * (self._rng is not older), each),
+    )
+    (_, *rows), cursor = shards.hosts[3].call(*CURSOR)
+    moves = shards.move_by_key(TAGGED_SLOT, *shards.hosts[:2])
+    while cursor:
+        assert (
+            len(shards.hosts[3].node.server.queries.cursors.open[cursor].result.rows)
+            < 10 + 15 * has_older_shard
+        )
+        if len(rows) > 16:
+            next(moves, None)
+        (_, *page), cursor = shards.hosts[len(rows) % 4].call("FT.CURSOR", "READ", "idx", str(cursor))
+        rows += page
+    assert [key.decode() for _, key in rows] == shards.keys
+
+
+@pytest.mark.usefixtures("_small_batches")
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_the_next_batch_of_a_cursor_waits_for_acks(in_transaction):
+    cluster = Unsharded(cluster_write_acks="1")
+    primary = cluster.primary
+    for request in (CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(4))):
+        primary.call(*request)
+    cursor = primary.call(*CURSOR)[1]
+    replicas = [host for host in cluster.hosts if host is not primary]
+    for host in replicas:
+        host.world.pause()
+    cluster.send(primary.host, "HSET", "doc:11", "n", "1")
+    cluster.run(20)
+    if in_transaction:
+        engine = primary.node.engine
+        session = engine.open("127.0.0.1:1", "127.0.0.1:2", lambda _: None, lambda: None)
+        for line in ("MULTI", f"FT.CURSOR READ idx {cursor}", "EXEC"):
+            engine.serve(session, line.encode().split())
+    cluster.send(primary.host, "FT.CURSOR", "READ", "idx", str(cursor))
+    cluster.run(300)
+    held = primary.node.server.queries.cursors.open[cursor]
+    assert held.is_busy
+    for host in replicas:
+        host.world.resume()
+    cluster.until(lambda: not held.is_busy, 1000)
+    row = primary.call("FT.CURSOR", "READ", "idx", str(cursor))[0][1]
+    assert row[1] == (b"doc:2" if in_transaction else b"doc:11")
+
+
+@pytest.mark.usefixtures("_small_batches")
+def test_an_older_shard_that_fails_at_an_earlier_row_fails_the_read(monkeypatch):
+    shards, part = Shards(), batches.Aggregation.part
+    older = shards.hosts[0].node.server.random
+    monkeypatch.setattr(
+        batches.Aggregation,
+        "part",
+        lambda self, task, each: part(self, task * (self._rng is not older), each),
+    )
+    request = "FT.AGGREGATE", "idx", "*", "APPLY", "@n+1", "AS", "m", "WITHCURSOR", "COUNT", "1"
+    read = "FT.CURSOR", "READ", "idx", str(shards.hosts[1].call(*request)[1])
+    first = next(key for key in shards.keys if shards.hosts[0].call("EXISTS", key) == 1)
+    for _ in range(shards.keys.index(first) + 1):
+        shards.hosts[1].call(*read)
+    shards.ask("HDEL", first, "n")
+    assert is_error(shards.hosts[1].call(*read, "COUNT", "30"), b"n: has no value")
+
+
+@pytest.mark.usefixtures("_small_batches")
+def test_a_cursor_reads_on_after_its_node_has_become_a_replica():
+    cluster = Unsharded(cluster_write_acks="1")
+    primary = cluster.primary
+    for request in (CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(9))):
+        primary.call(*request)
+    read = "FT.CURSOR", "READ", "idx", str(primary.call(*CURSOR)[1])
+    rows = [primary.call(*read)[0][1]]
+    assert next(host for host in cluster.hosts if host is not primary).call("CLUSTER", "FAILOVER") == b"OK"
+    cluster.until(lambda: primary.node.server.replica_side.link_up, 10_000)
+    rows += [primary.call(*read)[0][1] for _ in range(7)]
+    assert [key for _, key in rows] == [b"doc:%d" % number for number in range(1, 9)]
+
+
+@pytest.mark.usefixtures("_small_batches")
+@pytest.mark.parametrize("count", ["1", "9"])
+def test_a_repeated_read_of_a_cursor_waits_for_acks_until_its_timeout(count):
+    cluster = Unsharded(cluster_write_acks="1")
+    primary = cluster.primary
+    for request in (CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(4))):
+        primary.call(*request)
+    cursor = primary.call(*CURSOR, "TIMEOUT", "50")[1]
+    held = primary.node.server.queries.cursors.open[cursor]
+    for host in cluster.hosts:
+        if host is not primary:
+            host.world.pause()
+    cluster.send(primary.host, "HSET", "doc:11", "n", "1")
+    cluster.run(20)
+    sizes = []
+    for each in ("1", count):
+        cluster.send(primary.host, "FT.CURSOR", "READ", "idx", str(cursor), "COUNT", each)
+        cluster.until(lambda: held.is_busy, 100)
+        cluster.until(lambda: not held.is_busy, 300)
+        sizes.append(len(held.result.rows))
+    assert sizes[0] == sizes[1]  # No second batch before the first has its acks.

@@ -36,13 +36,14 @@ def test_each_document_and_node_counts_once_while_a_slot_moves():
         assert (found[b"num_docs"], found[b"max_doc_id"]) == (25, ids)
 
 
-def test_it_reports_the_build_of_one_shard_without_waiting():
+def test_it_reports_the_share_of_all_documents_while_one_shard_builds():
     shards = Shards()
-    for number in range(200):
+    for number in range(400):
         shards.hosts[0].call("HSET", f"doc:{{b}}:{number}", "n", "1")
     search = shards.hosts[0].node.server.search
     search._is_working = True  # Keeps the background job from starting.
     search.report_all()
-    found = info(shards.hosts[1])
-    assert found[b"indexing"] == 1
-    assert float(found[b"percent_indexed"]) < 1
+    for _ in range(3):
+        found = info(shards.hosts[1])
+        assert found[b"indexing"] == 1
+        assert float(found[b"percent_indexed"]) == found[b"num_docs"] / 425

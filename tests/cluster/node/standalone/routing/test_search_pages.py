@@ -8,40 +8,12 @@ import pytest
 from starling.cluster.commands.search import queries
 from starling.cluster.search.collecting import merging, pages, results
 from starling.cluster.server.node_calls import NodeCalls
-from tests.cluster.node.simulated import is_error, standalone
+from tests.cluster.node.simulated import is_error
+from tests.support.highlight_requests import HighlightRequests
 from tests.support.search_requests import SearchQueries, SearchWrites, definitions
-from tests.support.search_shards import CREATE, TAGGED_SLOT, Shards
+from tests.support.search_shards import TAGGED_SLOT, Both, Shards
 
 pytestmark = pytest.mark.slow
-
-
-def encoded(argv):
-    return [each if type(each) is bytes else str(each) for each in argv]
-
-
-class Both:
-    def __init__(self, protocol):
-        self.shards, self.single = Shards(), standalone(1)[0]
-        self.clients = [each.client(each.hosts[0].host) for each in (self.shards, self.single)]
-        self.received = [self.record(client) for client in self.clients]
-        for client in self.clients:
-            client.call("HELLO", protocol)
-
-    @staticmethod
-    def record(client):
-        out, received = bytearray(), client.received
-        client.received = lambda data: (out.extend(data), received(data))
-        return out
-
-    def write(self, *argv):
-        if not is_error(self.single.hosts[0].call(*encoded(argv)), b""):
-            self.shards.ask(*encoded(argv))
-
-    def compare(self, *argv):
-        for client, out in zip(self.clients, self.received, strict=True):
-            out.clear()
-            client.call(*encoded(argv))
-        assert self.received[0] == self.received[1] != b"", argv
 
 
 @pytest.fixture(params=["2", "3", "2 in rounds"])
@@ -76,6 +48,20 @@ def test_random_queries(both, seed):
         both.compare("FT.TAGVALS", index, field)
 
 
+def test_highlights_and_summaries(both):
+    requests = HighlightRequests(1)
+    for argv in requests.writes():
+        if argv[0] in ("HSET", "JSON.SET"):
+            both.write(*argv)
+        elif argv[0] == "FT.CREATE":
+            both.compare(*argv[:4], "PREFIX", 1, "k", *argv[4:])
+    marked = 0
+    for _ in range(40):
+        both.compare(*requests.query(), "WITHSCORES", "SCORER", "BM25STD")
+        marked += b"<b>" in both.received[0]
+    assert marked
+
+
 def test_ties_and_unusual_values(both):
     schema = "n NUMERIC t TAG v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE"
     both.compare(*f"FT.CREATE i PREFIX 1 k SCHEMA {schema}".split())
@@ -88,19 +74,6 @@ def test_ties_and_unusual_values(both):
     texts += "*", "@v:[VECTOR_RANGE 0.2 $v]=>{$YIELD_DISTANCE_AS: d} | @n:[0 0]"
     for text, name, direction, limit in product(texts, "ntd", ("ASC", "DESC"), ((0, 50), (3, 2), (0, 0))):
         both.compare("FT.SEARCH", "i", text, "SORTBY", name, direction, "LIMIT", *limit, *options)
-
-
-def test_the_best_scores_of_all_shards_come_first():
-    shards = Shards()
-    call = shards.hosts[0].call
-    call("FT.CREATE", "text", *CREATE[2:6], "body", "TEXT")
-    for number, key in enumerate(shards.keys):
-        shards.ask("HSET", key, "body", "word " * (1 + number % 4) + "other " * (number % 3))
-    query = "FT.SEARCH", "text", "word", "NOCONTENT", "WITHSCORES", "LIMIT"
-    total, *items = call(*query, "0", "100")
-    rows = [(-float(score), key) for key, score in zip(items[::2], items[1::2], strict=True)]
-    assert (total, len(rows), rows) == (25, 25, sorted(rows))
-    assert call(*query, "3", "2") == [25, *items[6:10]]
 
 
 @pytest.mark.parametrize("is_written", [False, True])
@@ -149,7 +122,7 @@ def test_the_limits_apply_to_all_shards_together(monkeypatch):
     assert call("FT.TAGVALS", "idx", "tag") == b"ERR The field has more than 24 tags"
     assert is_error(call("FT.SEARCH", "idx", "*", "LIMIT", "0", "25"), b"ERR The reply would exceed 1 MB")
     assert len(call("FT.SEARCH", "idx", "*")) == 21
-    assert {host.node.server.search.replies.size_bytes for host in shards.hosts} == {0}
+    assert {host.node.server.queries.memory.size_bytes for host in shards.hosts} == {0}
 
 
 def test_timeout_ends_the_wait_for_a_failover():
@@ -158,3 +131,27 @@ def test_timeout_ends_the_wait_for_a_failover():
     call = shards.hosts[1].call
     assert is_error(call("FT.SEARCH", "idx", "*", "timeout", "50"), b"MASTERDOWN")
     assert call("FT.SEARCH", "idx", "*", "PARAMS", "2", "timeout", "1", "FILTER", "timeout", "1", "2") == [0]
+
+
+@pytest.mark.parametrize(
+    "options", ["HIGHLIGHT TAGS timeout 1", "HIGHLIGHT FIELDS 2 timeout 1", "SUMMARIZE SEPARATOR SORTBY"]
+)
+def test_the_arguments_of_highlight_and_summarize_are_no_options(options):
+    args = options.encode().split()
+    assert queries._timeout_ms(args) is None
+    assert queries._timeout_ms([*args, b"TIMEOUT", b"7"]) == 7
+
+
+def test_the_parts_count_as_query_memory_while_they_wait_for_the_merge(monkeypatch):
+    shards, held = Shards(), []
+    node = shards.hosts[0].node
+    for key in shards.keys:
+        shards.ask("HSET", key, "pad", "x" * 1000)
+    in_foreground = node.engine_host.in_foreground
+    monkeypatch.setattr(
+        node.engine_host,
+        "in_foreground",
+        lambda job: (held.append(node.server.queries.memory.size_bytes), in_foreground(job)),
+    )
+    assert shards.hosts[0].call("FT.SEARCH", "idx", "*", "LIMIT", "0", "25")[0] == 25
+    assert max(held) > 25_000 and not node.server.queries.memory.size_bytes

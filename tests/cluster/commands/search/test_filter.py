@@ -1,0 +1,74 @@
+"""Tests for the index option FILTER, where tests/parity/test_search_tooling.py does not cover it."""
+
+import pytest
+
+from starling.cluster.commands.search import deletion
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.search_definitions import Definitions
+from tests.cluster.node.simulated import standalone
+
+VECTOR = "v VECTOR SVS-VAMANA 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
+
+
+def run(local, *lines):
+    return [local.call(*line.split()) for line in lines][-1]
+
+
+def found(local, query="*"):
+    return local.call("FT.SEARCH", "i", query, "NOCONTENT")[1:]
+
+
+def test_a_document_follows_a_field_outside_the_schema(local):
+    run(local, "HSET a t x age 20", "HSET b t x age 10", "FT.CREATE i FILTER @age>16 SCHEMA t TAG")
+    assert found(local) == [b"a"]
+    run(local, "HINCRBY b age 7", "HSET a age 1", "HSET c t x age 2")
+    assert found(local) == found(local, "@t:{x}") == [b"b"]
+    info = local.call("FT.INFO", "i")
+    assert info[5][4:6] == [b"filter", b"@age>16"] and info[info.index(b"hash_indexing_failures") + 1] == 0
+    assert sorted(run(local, "FT.DROPINDEX i DD", "KEYS *")) == [b"a", b"c"]
+
+
+def test_a_key_is_indexed_if_its_filter_fails(local):
+    run(local, "HSET a t x", "FT.CREATE i FILTER @deleted!=1 SCHEMA t TAG", "HSET b t x", "HSET c deleted 1")
+    assert found(local) == [b"a", b"b"]
+
+
+@pytest.mark.parametrize("count", [2, deletion.ATOMIC_KEYS_MAX + 1])
+def test_dd_spares_the_keys_whose_filter_fails(count):
+    call = standalone(1)[0].hosts[0].call
+    for number in range(count):
+        call("HSET", f"book:{number}", "type", "book")
+    call("HSET", "session", "token", "x")
+    call("FT.CREATE", "i", "FILTER", "@type=='book'", "SCHEMA", "type", "TAG")
+    assert (call("FT.DROPINDEX", "i", "DD"), call("KEYS", "*")) == (b"OK", [b"session"])
+
+
+def test_documents_enter_and_leave_when_a_field_expires(local):
+    run(local, "FT.CREATE i FILTER exists(@lease)&&!exists(@ban) SCHEMA t TAG", "HSET a t x lease 1 ban 1")
+    run(local, "HPEXPIRE a 100 FIELDS 1 ban", "HPEXPIRE a 200 FIELDS 1 lease")
+    for wanted in ([], [b"a"], []):
+        assert found(local) == wanted
+        local.now_ms += 100
+
+
+def test_the_filter_holds_after_ft_alter_and_keeps_its_names(local):
+    run(local, "HSET a n 1 m 5", "HSET b n 0 m 5", "FT.CREATE i FILTER @n==1 SCHEMA t TAG")
+    assert found(local) == [b"a"]
+    run(local, "FT.ALTER i SCHEMA ADD m AS n NUMERIC", "HSET c n 1 m 5", "HSET d n 2 m 1")
+    assert found(local) == found(local, "@n:[5 5]") == [b"a", b"c"]
+
+
+@pytest.mark.parametrize(
+    ("requests", "needed"),
+    [
+        ("FT.CREATE i PREFIX 2 filter schema STOPWORDS 1.0 nofreqs SCHEMA filter TAG schema TAG", "SEARCH"),
+        ("FT.CREATE i SCHEMA svs-vamana TAG", "SEARCH"),
+        ("FT.CREATE i PREFIX 1 schema NOFREQS SCHEMA t TAG", "INDEX_OPTIONS"),
+        ("FT.CREATE i NOFREQS filter 1 SCHEMA t TAG", "FILTER_AND_VAMANA"),
+        (f"FT.CREATE i SCHEMA {VECTOR}", "FILTER_AND_VAMANA"),
+        (f"FT.CREATE i SCHEMA t TAG; FT.ALTER i SCHEMA ADD {VECTOR.lower()}", "FILTER_AND_VAMANA"),
+    ],
+)
+def test_only_the_options_in_use_need_a_later_release(local, requests, needed):
+    assert run(local, *requests.split(";")) == b"OK"
+    assert Definitions(local.server.search.commands()).capability is Capability[needed]
