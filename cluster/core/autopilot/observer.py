@@ -109,6 +109,7 @@ class Observer:
             slots=peer.owned.bit_count(),
             owned=peer.owned,
             no_failover=peer.no_failover or peer.health is not NodeHealth.OK,
+            indexes=peer.indexes,
             priority=peer.priority,
             is_seed=peer.node_id in self._management.seed_ids,
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,

@@ -176,6 +176,8 @@ class Participant:
                 self._require_replica_of(step.peer_id)
                 if self._me.health.is_sick:
                     raise CommandRefused(f"the node is sick ({self._me.health.label})")
+                if self._me.indexes.is_behind((self._members.my_primary() or self._me).indexes):
+                    raise CommandRefused("the node is building its search indexes")
                 self._manual.start("")
             case StepKind.MOVE:
                 self._primary(step.peer_id)

@@ -7,7 +7,7 @@ from dataclasses import field
 from enum import Enum, auto
 
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Step
-from starling.protocol.gossip.health import DEFAULT_PRIORITY
+from starling.protocol.gossip.health import DEFAULT_PRIORITY, IndexState
 from starling.protocol.gossip.usage import NO_USAGE, Balancing, Usage
 from starling.protocol.values import value
 
@@ -55,6 +55,7 @@ class Member:
     slots: int = 0
     owned: int = field(default=0, repr=False)
     no_failover: bool = False
+    indexes: IndexState = IndexState.BUILT
     priority: int = DEFAULT_PRIORITY
     is_seed: bool = False
     liveness: Liveness = Liveness.UP

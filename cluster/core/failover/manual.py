@@ -137,7 +137,7 @@ class ManualFailover:
             self._prober.probe(successor, keeps_retry=True)
         return successor
 
-    def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int]]:
+    def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int, int]]:
         """Ranks a replica last if it is silent or its last failover has timed out. Otherwise a preferred
         replica that hangs or cannot catch up would use up every attempt.
         """

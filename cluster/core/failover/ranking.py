@@ -1,8 +1,9 @@
 """The order in which the replicas of a shard are preferred as its next primary.
 
-In an election, the newest data comes first, because any other winner would discard writes. Health and
-replica-priority decide among equal copies. A hand-over waits for its replica to catch up, so there they come
-first. A winner that was elected only for its data therefore hands over afterwards (step_down.py).
+In an election, the newest data comes first, because any other winner would discard writes. Health, built
+search indexes and replica-priority decide among equal copies. A hand-over waits for its replica to catch up,
+so there they come first. A winner that was elected only for its data therefore hands over afterwards
+(step_down.py).
 """
 
 from __future__ import annotations
@@ -11,9 +12,9 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 
 
-def preference(peer: Peer) -> tuple[bool, int]:
+def preference(peer: Peer) -> tuple[bool, int, int]:
     """Returns a sort key for replicas with the same data. The smallest is the best."""
-    return peer.health.is_sick, peer.priority
+    return peer.health.is_sick, peer.indexes, peer.priority
 
 
 def siblings(members: parts.Members) -> list[Peer]:
@@ -46,8 +47,9 @@ def strict_rank(members: parts.Members, local_copy: parts.LocalCopy) -> int:
 
 
 def preferred_siblings(members: parts.Members) -> frozenset[str]:
-    """Returns the ids of the live replicas that would be preferred to this one if they had its data."""
-    ours = preference(members.me)
-    return frozenset(
-        each.node_id for each in siblings(members) if not each.failing and preference(each) < ours
-    )
+    """Returns the ids of the live replicas that would be preferred to this one if they had its data and its
+    indexes.
+    """
+    ours = members.me.health.is_sick, members.me.priority
+    live = (each for each in siblings(members) if not each.failing)
+    return frozenset(each.node_id for each in live if (each.health.is_sick, each.priority) < ours)

@@ -2,7 +2,8 @@
 
 It does so if it is sick (cluster-sick-failover), or if it has just won an election against a preferred
 replica (ranking.py). Even without that directive, it does so once its votes and slot claims have waited a
-node timeout for nodes.conf, or its save has failed: Redis would block or exit, and be failed over.
+node timeout for nodes.conf, or its save has failed: Redis would block or exit, and be failed over. It also
+does so if it builds the search indexes of its data, as after a quick restart, and a replica has them built.
 
 Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
@@ -27,7 +28,7 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.gossip.health import IndexState, NodeHealth
 
 GRACE_MAX_MS = 2000
 HAND_OVER_RETRY_MS = 500
@@ -44,6 +45,9 @@ RELAPSE_MS = 2 * PROBATION_MAX_MS
 """A node that has been well for this long starts again with the shortest probation."""
 AFTER_ELECTION_MS = 60_000
 """How long a winner waits for a preferred replica to sync. Later, a failover would come as a surprise."""
+INDEX_GRACE_MS = 2000
+"""A shorter build disturbs clients less than a hand-over would."""
+_NEVER_MS = 1 << 62
 _REFUSES_WRITES = (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
 
@@ -67,7 +71,7 @@ class StepDown:
         self.disk_check = DiskCheck(self._env, self._outbox, self._members, self._voters)
         self._online: tuple[str, ...] = ()
         self._next_ms = self._backoff_ms = self._grace_ends_ms = 0
-        self._last_sick_ms = self._probation_ms = 0
+        self._last_sick_ms = self._probation_ms = self._loading_since_ms = 0
         self._is_on_probation = self._has_asked = self._has_save_failed = False
 
     def status_reported(self, status: ReplicationStatus) -> None:
@@ -75,6 +79,11 @@ class StepDown:
         if self._online != status.online_replicas:
             self.disk_check.end()  # The check might be waiting for a replica that is gone.
         self._online = status.online_replicas
+        is_loading = status.indexes is IndexState.LOADING
+        self._loading_since_ms = (self._loading_since_ms or now_ms) if is_loading else 0
+        if is_loading and self._manual_status.is_pending:
+            # Undo no operator's failover, and pause no clients again for a hand-over that has failed.
+            self._loading_since_ms = _NEVER_MS
         self._has_save_failed &= not self._outbox.is_durable
         if self._has_asked and me.is_replica:
             self._has_asked, self._is_on_probation = False, True
@@ -112,8 +121,8 @@ class StepDown:
         return due_ms if due_ms is None or repeat_ms is None else min(due_ms, repeat_ms)
 
     def _due_ms(self) -> int | None:
-        is_due = (self._is_unfit() or self._passed_over()) and self._slot_map.can_be_failed_over()
-        if not is_due or self._local_copy.is_comparing_data:
+        has_reason = self._is_unfit() or self._passed_over() or self._lacks_indexes()
+        if not (has_reason and self._slot_map.can_be_failed_over()) or self._local_copy.is_comparing_data:
             return None
         return max(self._env.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
 
@@ -121,6 +130,9 @@ class StepDown:
         return self._me.health.is_sick and (
             self._env.settings.sick_failover or self._has_save_failed or self._is_config_stalled()
         )
+
+    def _lacks_indexes(self) -> bool:
+        return 0 < self._loading_since_ms <= self._env.now_ms - INDEX_GRACE_MS
 
     def _is_config_stalled(self) -> bool:
         return not self._outbox.is_durable and self._outbox.save_ms > self._env.settings.node_timeout_ms
@@ -177,6 +189,7 @@ class StepDown:
 
     def _is_better(self, replica: Peer) -> bool:
         is_wanted = self._is_unfit() or replica.node_id in self._passed_over()
+        is_wanted |= self._lacks_indexes() and replica.indexes is IndexState.BUILT
         is_ready = self._manual.is_eligible(replica) and not replica.is_loading
         return is_wanted and is_ready and preference(replica) < preference(self._me)
 
@@ -184,7 +197,8 @@ class StepDown:
         health = self._me.health
         if (successor := self._manual.ask_best(replicas)) is not None:
             self._has_asked = health.is_sick
-            reason = f"this node is sick ({health.label})" if health.is_sick else "of replica-priority"
+            reason = "it has built the search indexes" if self._lacks_indexes() else "of replica-priority"
+            reason = f"this node is sick ({health.label})" if health.is_sick else reason
             self._outbox.trace(
                 "warning", f"Asking replica {successor.node_id} to take over, because {reason}."
             )

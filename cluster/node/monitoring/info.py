@@ -94,8 +94,7 @@ class NodeInfo:
                 lags["cluster_node_health"] = self.cluster.core.me.health.label
                 lags["cluster_data_state"] = self.cluster.core.local_copy.data.state.label
                 lags |= self._unstored_fields()
-                replicas = self.clients.server.primary_side.replicas
-                lags |= succession_fields(self.cluster.core, replicas, self.world.now_ms())
+                lags |= succession_fields(self.clients.server, self.cluster.core, self.world.now_ms())
                 lags["cluster_writing_initial_aof"] = int(self.persistence.aof_rewriter.blocks_shutdown)
             if self.cluster is not None and self.cluster.core.identity.holder_address:
                 lags["cluster_node_id_in_use"] = 1

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from starling.cluster.core.core import Core
 from starling.cluster.server.server import Server
+from starling.protocol.gossip.health import IndexState
 
 
 def why_not_ready(server: Server) -> str:
@@ -42,6 +43,10 @@ def why_not_ready(server: Server) -> str:
         # It cannot take over until then. One that needs an upgrade instead must not stall the rollout.
         return "it could not apply a command from its primary, and needs a full sync"
     if replication.primary is not None and not replication.is_stale:
+        builds = server.search.builds
+        if builds.state() is IndexState.LOADING and not _primary_is_gone(server):
+            # A primary is ready meanwhile, because no other node can serve its keys.
+            return f"it is building its search indexes ({builds.percent()}% done)"
         return "" if core is None else _why_no_successor(server, core)
     return "" if _primary_is_gone(server) else "it is not in sync with its primary"
 
@@ -64,6 +69,7 @@ def _has_substitute(server: Server, core: Core) -> bool:
         others = [core.members.my_primary()]
     elif core.me.owned:
         others = [core.members.get(each.node_id) for each in server.primary_side.replicas if each.is_online]
+        others = [each for each in others if each and each.indexes is not IndexState.LOADING]
     else:
         return True
     return any(each and not (each.health.is_sick or each.failing or each.is_loading) for each in others)

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from starling.cluster.core.core import Core
 from starling.cluster.replication.primary import Replica
+from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 
 _LAG_MAX_MS = 2500
 """A replica acks once a second, so this allows for one late ack."""
 
 
-def succession_fields(core: Core, replicas: list[Replica], now_ms: int) -> dict[str, str | int]:
+def succession_fields(server: Server, core: Core, now_ms: int) -> dict[str, str | int]:
     fields: dict[str, str | int] = {}
     if core.me.is_replica:
-        fields["cluster_successor_status"] = _successor_status(core)
+        fields["cluster_successor_status"] = _successor_status(server, core)
     else:
+        replicas = server.primary_side.replicas
         fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replicas, now_ms)))
     if core.indirect_ids:
         fields["cluster_indirect_ids"] = " ".join(sorted(core.indirect_ids))
@@ -23,9 +25,14 @@ def succession_fields(core: Core, replicas: list[Replica], now_ms: int) -> dict[
     return fields
 
 
-def _successor_status(core: Core) -> str:
+def _successor_status(server: Server, core: Core) -> str:
     if obstacle := core.succession_obstacle:
         return obstacle.value
+    # The primary chooses by what the core has announced, which follows the builds with a short delay.
+    indexes = max(server.search.builds.state(), core.me.indexes)
+    primary = core.members.my_primary()
+    if primary and not (primary.failing or primary.health.is_sick) and indexes.is_behind(primary.indexes):
+        return "building-indexes"
     is_current = core.local_copy.data.state is DataState.CURRENT and not core.local_copy.is_lagging
     return "ok" if is_current and core.local_copy.data_age_ms <= _LAG_MAX_MS else "behind"
 

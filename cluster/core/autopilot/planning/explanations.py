@@ -52,6 +52,8 @@ def obstacles(survey: Survey) -> Iterator[str]:
         yield from (
             f"waiting for {each.address} to sync with {shard.primary.address}" for each in shard.syncing
         )
+        building = (each for each in shard.in_sync if each not in shard.prepared)
+        yield from (f"waiting for {each.address} to build its search indexes" for each in building)
 
 
 def absences(survey: Survey) -> Iterator[str]:

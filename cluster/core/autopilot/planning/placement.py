@@ -26,11 +26,11 @@ def release(replica: Member, shard: Shard, reason: str) -> Step:
 
 
 def promotions(survey: Survey, shard: Shard, candidates: Sequence[Member], reason: str) -> Iterator[Step]:
-    """A failover to each of the `candidates` that is in sync, the best first."""
+    """A failover to each of the `candidates` that is prepared, the best first."""
     for replica in sorted(
         candidates, key=lambda each: (each.priority, survey.primaries_in_zone[each.zone], seniority(each))
     ):
-        if replica in shard.in_sync:
+        if replica in shard.prepared:
             yield Step(StepKind.FAILOVER, replica.node_id, shard.primary.node_id, reason)
 
 
@@ -104,6 +104,7 @@ def choose_surplus(survey: Survey, shard: Shard, joining: Sequence[Member] = ())
             -each.attached_step,
             each is shard.primary,
             each in shard.in_sync,
+            each in shard.prepared,
             each.is_seed,
         ),
     )

@@ -25,6 +25,7 @@ class Shard:
 
     - `replicas`: all other members, including dead ones and those that do not replicate the primary yet.
     - `in_sync`: the replicas that are known to be up and to have all the data.
+    - `prepared`: those of them that would also answer the primary's searches at once.
     - `placed`: the members that fill a place of the shape. A dead member does so until it is to be replaced.
     - `active`: the placed members that are not down.
     """
@@ -39,6 +40,7 @@ class Shard:
             for each in replicas
             if is_up(each) and each.node_id in synced and each.primary_id == primary.node_id
         ]
+        self.prepared = [each for each in self.in_sync if not each.indexes.is_behind(primary.indexes)]
         wanted = [each for each in self.members if each.node_id not in unwanted]
         self.active = [each for each in wanted if not is_down(each)]
         # Keeping a dead member's place saves a full sync, which costs nothing in a shard without data.
@@ -66,7 +68,9 @@ class Shard:
         """Whether the shard keeps `replicas` replicas in sync without this one, or has no data to protect."""
         if not self.primary.slots and not self.primary.is_migrating:
             return True
-        return is_up(self.primary) and sum(each is not replica for each in self.in_sync) >= replicas
+        # A replica that has its indexes stays until its replacement has built them too.
+        equals = self.prepared if replica in self.prepared else self.in_sync
+        return is_up(self.primary) and sum(each is not replica for each in equals) >= replicas
 
 
 def group_members(snapshot: Snapshot, unwanted: set[str]) -> tuple[list[Shard], list[Member], list[Member]]:
