@@ -70,6 +70,18 @@ groups:
       - alert: MemoryNearlyFull
         expr: redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
         for: 5m
+      - alert: IndexBuildSlow  # queries that need the index wait or time out
+        expr: starling_search_build_seconds > 900
+        annotations: {findings: index-building}
+      - alert: IndexingFailures  # searches miss some documents; FT.INFO gives the last error and its key
+        # A restart or a full sync counts old failures again, so this leaves out the nodes that have just
+        # started or rebuilt their indexes, and those that were replicas.
+        expr: >
+          increase(starling_search_indexing_failures_total[5m]) > 0
+          unless on (instance) redis_uptime_in_seconds < 600
+          unless on (instance) max_over_time(starling_search_indexes_loading[5m]) > 0
+          unless on (instance) count_over_time(redis_master_link_up[5m])
+        annotations: {findings: indexing-failures}
       - alert: ConnectionsRejected
         expr: increase(redis_rejected_connections_total[5m]) > 0
       - alert: PersistenceFailing

@@ -91,6 +91,22 @@ def test_a_standalone_node_is_shown_without_slots(starling_server) -> None:
         expect(page.locator("#requests canvas")).to_be_visible()
         page.locator("[data-node]").click()
         expect(page.locator("#details")).to_contain_text("rolestandalone")
+        expect(page.locator("#search")).to_be_hidden()
+        starling_server.client().execute_command("FT.CREATE", "idx", "SCHEMA", "n", "NUMERIC")
+        starling_server.client().hset("doc", "n", 1)
+        for part in ("#search", "#details"):
+            expect(page.locator(part)).to_contain_text("indexes1documents1index memory")
+
+
+def test_the_search_card_adds_up_the_primaries() -> None:
+    nodes = [a_node(0, slots=[(0, 99)]), a_node(1, slots=[(100, 16383)]), a_node(2, primary="17000")]
+    indexes = {"count": 2, "documents": 30, "memory_bytes": 1 << 20}
+    indexes |= {"building": 1, "build_percent": 40, "failures": 3}
+    figures = {f"{node['id']}": {"indexes": indexes} for node in nodes}
+    with fed() as (feed, page):
+        feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}, "figures": figures})
+        expect(page.locator("#search dd")).to_have_text(["2", "60", "2.0MB", "40%", "6"])
+        expect(page.locator("#search h2")).to_have_text("Search on 2 primaries")
 
 
 def test_a_cluster_without_reports_is_not_shown_as_down() -> None:

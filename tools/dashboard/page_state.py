@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict
 from itertools import chain
 from typing import Any
 
@@ -146,5 +147,6 @@ class PageState:
         ]
 
 
-def _figures(row: NodeRow) -> dict[str, int | None]:
-    return {name: getattr(row, name) for name in ("requests", "memory_bytes", "keys", "lag_bytes")}
+def _figures(row: NodeRow) -> dict[str, Any]:
+    found = {name: getattr(row, name) for name in ("requests", "memory_bytes", "keys", "lag_bytes")}
+    return found | {"indexes": asdict(row.indexes)} if row.indexes else found

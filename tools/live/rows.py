@@ -6,6 +6,7 @@ import re
 from typing import NamedTuple
 
 from starling.tools.admin.client import Address, show
+from starling.tools.admin.nodes.index_usage import IndexUsage, index_usage
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 
@@ -27,6 +28,7 @@ class NodeRow(NamedTuple):
     requests: int | None
     lag_bytes: int | None
     zone: str = ""
+    indexes: IndexUsage | None = None
     is_spare: bool = False
     is_drained: bool = False
     is_coordinator: bool = False
@@ -79,4 +81,5 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         requests=node.requests.per_second if answers else None,
         lag_bytes=lag_bytes,
         zone=node.fields.get("availability_zone", ""),
+        indexes=index_usage(node.fields) if answers else None,
     )

@@ -75,6 +75,11 @@ COLUMNS: tuple[Column, ...] = (
     Column("lag", lambda row: short(row.lag_bytes), _descending("lag_bytes")),
 )
 ZONE = Column("zone", lambda row: row.zone, lambda row: row.zone, is_number=False)
+_INDEXES = Column(
+    "indexes",
+    lambda row: short(row.indexes.memory_bytes, 1024) if row.indexes else "",
+    lambda row: -row.indexes.memory_bytes if row.indexes else 1,
+)
 
 
 _SHORT_NODE = COLUMNS[0]._replace(text=_short_name)
@@ -83,14 +88,15 @@ _SHORT_ROLE = COLUMNS[2]._replace(text=lambda row: re.sub(r" of [^,]+", "", _rol
 
 
 def layouts(rows: list[NodeRow]) -> Iterator[tuple[Column, ...]]:
-    """Yields ever narrower sets of columns, all with the lag. The zone is shown only if a node has one."""
-    columns = (*COLUMNS, ZONE) if any(row.zone for row in rows) else COLUMNS
+    """Yields ever narrower sets of columns, all with the lag. Indexes and zone need a node that has one."""
+    columns = (*COLUMNS, _INDEXES) if any(row.indexes for row in rows) else COLUMNS
+    columns = (*columns, ZONE) if any(row.zone for row in rows) else columns
     yield columns
     are_distinct = len({*map(_short_name, rows)}) == len({row.name for row in rows})
     for shorter in (_SHORT_STATE, _SHORT_ROLE, _SHORT_NODE if are_distinct else COLUMNS[0]):
         columns = tuple(shorter if each.title == shorter.title else each for each in columns)
         yield columns
-    for title in ("slots", "memory", "req/s", "keys"):
+    for title in ("indexes", "slots", "memory", "req/s", "keys"):
         columns = tuple(each for each in columns if each.title != title)
         yield columns
 

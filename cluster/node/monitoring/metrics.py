@@ -132,6 +132,25 @@ _FIELDS: Final = {
         "used_cpu_sys_children": ("redis_cpu_sys_children_seconds_total", "System CPU time of children"),
         "used_cpu_user_children": ("redis_cpu_user_children_seconds_total", "User CPU time of children"),
     },
+    "modules": {
+        "search_number_of_indexes": ("redis_search_number_of_indexes", "Search indexes"),
+        "search_used_memory_indexes": ("redis_search_used_memory_indexes_bytes", "Memory of all indexes"),
+        "search_total_num_docs_in_indexes": (
+            "redis_search_total_num_docs_in_indexes",
+            "Documents, added up over all indexes",
+        ),
+        "search_errors_indexing_failures": (
+            "starling_search_indexing_failures_total",
+            "Times that a document could not be indexed",
+        ),
+        "search_indexes_building": ("starling_search_indexes_building", "Indexes that are being built"),
+        "search_indexes_loading": (
+            "starling_search_indexes_loading",
+            "Indexes that are being built again after a restart or a full sync",
+        ),
+        "search_build_percent": ("starling_search_build_percent", "Progress of the running builds, or 100"),
+        "search_build_seconds": ("starling_search_build_seconds", "Age of the oldest running build, or 0"),
+    },
     "replication": {
         "connected_slaves": ("redis_connected_slaves", "Connected replicas"),
         "master_repl_offset": ("redis_master_repl_offset", "Current replication offset"),

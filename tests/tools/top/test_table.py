@@ -2,8 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.live.rows import rows_of
-from starling.tools.top.table import COLUMNS, ordered, short
+from starling.tools.admin.nodes.index_usage import IndexUsage
+from starling.tools.live.rows import NodeRow, rows_of
+from starling.tools.top.table import COLUMNS, layouts, ordered, short
 from tests.tools.live.helpers import four_nodes, monitored
 
 
@@ -38,3 +39,11 @@ def test_each_column_formats_and_sorts_the_rows() -> None:
         "req/s": [4, 3, 2, 1],
         "lag": [4, 1, 2, 3],
     }
+
+
+def test_index_memory_has_a_column_only_if_a_node_has_an_index() -> None:
+    plain = NodeRow("a", ("h", 1), None, "ok", 1, 0, 100, 0, None)
+    indexed = plain._replace(node=("h", 2), indexes=IndexUsage(1, 10, 3 << 20, 0, 100, 0))
+    assert next(layouts([plain])) == COLUMNS
+    column = next(layouts([plain, indexed]))[-1]
+    assert [column.text(row) for row in ordered([plain, indexed], column)] == ["3.0M", ""]

@@ -20,8 +20,8 @@ from starling.tools.admin.health.reading import ask_members, read_findings
 from starling.tools.admin.nodes.slot_usage import measured_bytes
 
 _MEASURED_KEYS_MAX = 1_000_000
-_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "version", "state")
-_NUMERIC = {"slots", "keys", "data"}
+_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "indexes", "version", "state")
+_NUMERIC = {"slots", "keys", "data", "indexes"}
 _NEEDS_OPERATOR = "needs an operator"
 _STATES = {
     "off": "off: this cluster does not manage itself",
@@ -96,6 +96,7 @@ def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
     elif me := status.member(status.myself):
         yield "This node", f"{me.name} ({me.id[:8]})" + (f", zone {me.zone}" if me.zone else "")
     yield "Voters", _voters(status)
+    yield "Indexes", _indexes(status)
     if status.cluster_state != "ok":
         yield "Clients", "not served (cluster_state:fail)"
     if coordinator := status.member(status.coordinator):
@@ -128,6 +129,20 @@ def _voters(status: AutopilotStatus) -> str:
     names = sorted(each.name if each else node_id[:8] for node_id, each in members.items())
     up = sum(each is not None and each.health in ("ok", "loading") for each in members.values())
     return f"{', '.join(names)} ({up} reachable, {len(names) // 2 + 1} needed)" if names else ""
+
+
+def _indexes(status: AutopilotStatus) -> str:
+    """Adds up the primaries only, because a replica indexes the same documents."""
+    primaries = [each for each in status.members if each.slots]
+    found = [each.indexes for each in primaries if each.indexes]
+    if not found:
+        return ""
+    documents = counted(sum(each.documents for each in found), "document")
+    size = show_bytes(sum(each.memory_bytes for each in found))
+    where = counted(len(primaries), "primary", "primaries")
+    if len(found) < len(primaries):
+        where = f"{len(found)} of {where}"
+    return f"{max(each.count for each in found):,} with {documents}, about {size} on {where}"
 
 
 def _is_drained(member: MemberStatus) -> bool:
@@ -167,6 +182,7 @@ def _row(shard: str, member: MemberStatus) -> tuple[str, ...]:
         str(member.slots) if is_primary else "",
         f"{member.keys:,}" if is_primary and member.keys is not None else "",
         show_bytes(member.data_bytes) if is_primary and member.data_bytes is not None else "",
+        show_bytes(member.indexes.memory_bytes) if member.indexes else "",
         member.version,
         ", ".join(states),
     )

@@ -9,6 +9,7 @@ from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, numeric, parse_address, show
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
 from starling.tools.admin.health.findings import Finding, Severity
+from starling.tools.admin.nodes.index_usage import IndexUsage
 
 _T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
 _LISTED_MAX = 4
@@ -38,9 +39,9 @@ class MemberStatus:
     Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
     says that the member is drained, by its id or, where that is known, by its ordinal.
 
-    The last six fields are set only in a ClusterReport, from the member's own answers. `link` is up, syncing
-    or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness` says
-    why it is sick. `condition` is loading, cut off, or the code of the error with which it answers.
+    The fields from `answers` on are set only in a ClusterReport, from the member's own answers. `link` is up,
+    syncing or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness`
+    says why it is sick. `condition` is loading, cut off, or the code of the error with which it answers.
     """
 
     id: str = ""
@@ -64,6 +65,7 @@ class MemberStatus:
     sickness: str = ""
     version: str = ""
     condition: str = ""
+    indexes: IndexUsage | None = None
 
     @property
     def address(self) -> Address:
@@ -81,7 +83,7 @@ class MemberStatus:
 
 @dataclass(frozen=True)
 class AutopilotStatus:
-    """One node's reply, to which read_overview() adds `findings`. See docs/reference/monitoring.md."""
+    """One node's reply, to which read_overview() adds the last two fields (docs/reference/monitoring.md)."""
 
     state: str = "off"
     reason: str = ""

@@ -1,4 +1,4 @@
-"""Finds the nodes whose search indexes are missing, different or still being built."""
+"""Finds the nodes whose search indexes are missing, different, incomplete or still being built."""
 
 from __future__ import annotations
 
@@ -29,13 +29,20 @@ INDEX_BUILDING = Kind(
     "A node is building a search index, so queries that need this node wait or time out",
     "Wait for the build to finish",
 )
+INDEXING_FAILURES = Kind(
+    "indexing-failures",
+    Severity.INFO,  # The count never falls, so a warning would outlast the repair.
+    "A primary has failed to index a document since it started, so searches may miss that document",
+    "Find the last error and its key under `Index Errors` in each index's `FT.INFO`, and correct that key",
+)
 
 _VERSION = "search_definitions_version"
-_STAMP_DIGITS = 32
+STAMP_DIGITS = 32
 """The rest of a version is a digest of the definitions."""
 
 
 def find(report: ClusterReport) -> Iterator[Finding]:
+    yield from _failures(report)
     primaries = [each for each in report.owners if _is_comparable(report.of(each))]
     if not primaries:
         return
@@ -56,7 +63,19 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     if building := [each for each in members if report.of(each).number("search_indexes_building")]:
         percent = min(report.of(each).number("search_build_percent") for each in building)
         text = f"Search indexes are still being built on {names(building)} (at least {percent}% done)"
+        if age_s := max(report.of(each).number("search_build_seconds") for each in building):
+            text += f". The oldest build began {age_s:,} s ago"
         yield INDEX_BUILDING.found(building, text)
+
+
+def _failures(report: ClusterReport) -> Iterator[Finding]:
+    """A replica fails on the same documents as its primary, so only the primaries count."""
+    counts = {each: each.indexes.failures for each in report.owners if each.indexes}
+    if failing := [each for each, count in counts.items() if count]:
+        total = counted(sum(counts.values()), "indexing failure")
+        text = f"Searches may miss some documents: {total} since startup on {names(failing)}"
+        command = f"redis-cli -h {failing[0].ip} -p {failing[0].port} FT.INFO INDEX"
+        yield INDEXING_FAILURES.found(failing, text, command=command)
 
 
 def _is_comparable(node: NodeReport) -> bool:
@@ -67,7 +86,7 @@ def _is_comparable(node: NodeReport) -> bool:
 
 def _has_caught_up(replica: NodeReport, primary: NodeReport) -> bool:
     """Under load the offsets rarely match. The stamps do, but only a sharded cluster has them."""
-    stamp = primary.fields[_VERSION][:_STAMP_DIGITS]
+    stamp = primary.fields[_VERSION][:STAMP_DIGITS]
     if stamp.strip("0"):
         return replica.fields[_VERSION].startswith(stamp)
     return replica.number("master_repl_offset") >= primary.number("master_repl_offset")
@@ -75,7 +94,7 @@ def _has_caught_up(replica: NodeReport, primary: NodeReport) -> bool:
 
 def _difference(report: ClusterReport, member: MemberStatus, model: MemberStatus) -> str:
     nodes = report.of(member), report.of(model)
-    if len({each.fields[_VERSION][_STAMP_DIGITS:] for each in nodes}) == 1:
+    if len({each.fields[_VERSION][STAMP_DIGITS:] for each in nodes}) == 1:
         return ""
     held, wanted = (each.number("search_number_of_indexes") for each in nodes)
     if held == wanted:

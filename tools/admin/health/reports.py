@@ -11,6 +11,7 @@ from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
 from starling.tools.admin.client import show
 from starling.tools.admin.common.units import first_few
 from starling.tools.admin.migration.migrations import SlotMigration
+from starling.tools.admin.nodes.index_usage import index_usage
 from starling.tools.admin.nodes.sickness import SICKNESS
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.admin.settings.state import DIRECTIVE, NodeSettings
@@ -186,4 +187,5 @@ def with_answers(member: MemberStatus, node: NodeReport | None, *, is_cluster_ok
         failover_blocked=fields.get("cluster_failover_blocked", ""),
         sickness=fields.get(SICKNESS, ""),
         version=fields.get("starling_version", ""),
+        indexes=index_usage(fields),
     )

@@ -13,6 +13,7 @@ from starling.tools.admin.common.units import counted
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.admin.health.links import link_fault, link_remedy
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, are_down, names
+from starling.tools.admin.nodes.index_usage import index_memory_note
 
 TOO_FEW_REPLICAS = Kind(
     "too-few-replicas",
@@ -67,9 +68,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             yield from _shortage(report, primary, reserve)
         if is_out_of_memory(node):
             text = f"{primary.name} refuses writes with OOM: it has reached maxmemory, and can evict no key"
-            yield OUT_OF_MEMORY.found(
-                [primary], text, command=f"starling config set {report.entry} maxmemory SIZE"
-            )
+            command = f"starling config set {report.entry} maxmemory SIZE"
+            yield OUT_OF_MEMORY.found([primary], text + index_memory_note(node.fields), command=command)
         if "import_stage" in node.fields:
             kind = IMPORT_RUNNING if node.number("import_connected", 1) else IMPORT_INTERRUPTED
             yield kind.found([primary], unfinished_import(primary.name))

@@ -2,6 +2,7 @@
 
 import { colour } from "./colours.js";
 import { byId, bytes, count, html, short } from "./dom.js";
+import { indexFacts } from "./indexes.js";
 import { slotsIn } from "./layout.js";
 import { now, on, publish } from "./stream.js";
 
@@ -37,6 +38,7 @@ function showNode(figures) {
   ];
   if (primary) values.push(metric("replication lag", bytes(found.lag_bytes ?? null)));
   if (node.zone) values.push(metric("zone", node.zone));
+  if (found.indexes) values.push(...indexFacts([found.indexes]).map(fact => metric(...fact)));
   byId("figures").replaceChildren(...values);
 }
 

@@ -5,6 +5,7 @@ import "./charts.js";
 import "./details.js";
 import "./gossip.js";
 import "./heat.js";
+import "./indexes.js";
 import "./migrations.js";
 import "./ring.js";
 import "./unsharded.js";

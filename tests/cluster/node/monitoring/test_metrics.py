@@ -26,6 +26,30 @@ def test_command_key_and_error_counters_are_exported(single: SingleNode, raw: Ra
     assert found[key("redis_errors_total", err="WRONGTYPE")] == 1
 
 
+def test_indexes_are_added_up_and_add_no_series(single: SingleNode, raw: RawClient) -> None:
+    def search_metrics() -> dict[str, float]:
+        found = {each: value for each, value in scrape(single.node.server).items() if "_search_" in each[0]}
+        assert not any(labels for _, labels in found)
+        return {name.partition("_search_")[2]: value for (name, _), value in found.items()}
+
+    before = search_metrics()
+    raw.send(b"HSET a n 1\r\nHSET b n 2\r\nHSET c n text\r\n")
+    for number in range(3):
+        raw.send(b"FT.CREATE idx%d SCHEMA n NUMERIC\r\nFT.SEARCH idx%d *\r\n" % (number, number))
+    found = search_metrics()
+    assert found.keys() == before.keys()
+    assert found.pop("used_memory_indexes_bytes") > before["used_memory_indexes_bytes"] == 0
+    assert found == {
+        "number_of_indexes": 3,
+        "total_num_docs_in_indexes": 6,
+        "indexing_failures_total": 3,
+        "indexes_building": 0,
+        "indexes_loading": 0,
+        "build_percent": 100,
+        "build_seconds": 0,
+    }
+
+
 def test_command_durations_are_exported_as_a_histogram_and_in_seconds(single: SingleNode) -> None:
     stats = single.node.server.statistics.of("get")
     stats.calls, stats.spent_ns = 6, 2_000_312_000

@@ -46,6 +46,11 @@ def test_each_critical_finding_has_an_alert_and_no_alert_names_an_unknown_code()
     assert named - {each.code for each in kinds} == set()
 
 
+def test_a_long_index_build_and_indexing_failures_have_alerts():
+    assert codes_of("IndexBuildSlow") == ["index-building"]
+    assert codes_of("IndexingFailures") == ["indexing-failures"]
+
+
 def lose_replica(shard, directive="cluster-write-acks"):
     config_set(shard.hosts, directive, "1")
     shard.run(1000)

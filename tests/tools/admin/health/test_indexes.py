@@ -1,13 +1,17 @@
 """Stages the findings about search indexes on simulated nodes."""
 
+import json
+
 import pytest
 
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.protocol.search_definitions import Definitions
+from starling.tools.admin.common.units import show_bytes
 from starling.tools.admin.health import reading
 from starling.tools.admin.health.reports import ClusterReport
 from tests.cluster.node.replication.shard import put_files
 from tests.support.search_shards import CREATE, Shards, names
+from tests.tools.admin.autopilot.addresses import at
 from tests.tools.admin.health.staging import Operator
 
 pytestmark = pytest.mark.slow
@@ -72,6 +76,47 @@ def test_a_build_is_shown_without_the_name_of_its_index(starling, shards, monkey
         for host in shards.hosts:
             patch.setattr(host.node.server.search, "_is_working", True)
         assert shards.hosts[0].call("FT.CREATE", "private", *CREATE[2:]) == b"OK"
-        assert len(operator.sees("index-building", "0% done")["nodes"]) == 4
+        shards.run(2000)
+        assert len(operator.sees("index-building", "0% done", "began 2 s ago")["nodes"]) == 4
         assert b"private" not in shards.hosts[0].call("INFO", "everything")
     operator.sees_gone("index-building")
+
+
+def test_status_adds_up_the_indexes_of_the_primaries(starling, shards, monkeypatch):
+    command = f"status {at(shards.hosts[0])}"
+    members = json.loads(starling(shards, f"{command} --json").out)["members"]
+    assert {each["indexes"]["count"] for each in members} == {1}
+    assert sum(each["indexes"]["documents"] for each in members) > len(shards.keys)
+    size = show_bytes(sum(each["indexes"]["memory_bytes"] for each in members if each["slots"]))
+    out = starling(shards, command).out
+    assert f"Indexes:     1 with 25 documents, about {size} on 3 primaries" in out
+    assert "data  indexes" in out
+
+    create = ClusterReport.__init__
+
+    def with_older_release(self, status, nodes, silent):
+        del nodes[shards.hosts[1].node_id].fields["search_used_memory_indexes"]
+        create(self, status, nodes, silent)
+
+    monkeypatch.setattr(ClusterReport, "__init__", with_older_release)
+    assert "on 2 of 3 primaries" in starling(shards, command).out
+    assert shards.hosts[0].call("FT.DROPINDEX", "idx") == b"OK"
+    shards.run(500)
+    assert "ndexes" not in starling(shards, command).out
+
+
+def test_indexing_failures_are_a_note_that_fails_no_check(starling, shards):
+    operator = Operator(starling, shards)
+    shards.ask("HSET", "doc:{b}bad", "n", "text")
+    shards.run(500)
+    finding = operator.sees("indexing-failures", "1 indexing failure ")
+    assert (finding["severity"], finding["nodes"]) == ("info", [shards.hosts[0].node_id])
+    assert finding["remedies"][0]["command"].endswith("FT.INFO INDEX")
+    assert b"doc:{b}bad" in repr(shards.hosts[0].call("FT.INFO", "idx")).encode()
+
+
+def test_the_memory_finding_says_how_much_is_indexes(starling, shards):
+    shards.hosts[0].call("CONFIG", "SET", "maxmemory", "1")
+    shards.hosts[0].call("SET", "{b}", "value")
+    shards.run(2000)
+    Operator(starling, shards).sees("out-of-memory", "can evict no key. Search indexes take about ")
