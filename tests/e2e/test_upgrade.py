@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+import json
+import os
+import time
+from contextlib import closing, suppress
+from functools import partial
+from itertools import pairwise
 
 import pytest
+from redis.commands.search.query import Query
+from redis.exceptions import RedisClusterException, RedisError
 
-from tests.e2e.load import Appender
+from starling.tools.admin.client import info
+from starling.tools.up.local import HOST
+from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
@@ -144,3 +153,85 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
         status = cluster.status()
         assert (status.cluster_id, set(status.voters)) == (founded.cluster_id, set(founded.voters))
         cluster.check_shared_change()
+
+
+class Documents(BackgroundClients):
+    """One client adds documents, and another counts them all with a search."""
+
+    def __init__(self, cluster, count):
+        self.acknowledged, self.tried = list(range(count)), count
+        self.answered_at, self.wrong, self.errors = [time.monotonic()], [], []
+        super().__init__(partial(cluster.redis, protocol=2), self._write, self._search, pause_s=0.01)
+
+    @staticmethod
+    def add(client, number):
+        text = " ".join(f"word{number * each % 5000}" for each in range(40))
+        client.execute_command("JSON.SET", number, "$", json.dumps({"n": number, "text": text}))
+
+    def _write(self, client):
+        self.tried += 1
+        with suppress(RedisError, RedisClusterException):
+            self.add(client, self.tried)
+            self.acknowledged.append(self.tried)
+
+    def _search(self, client):
+        least = len(self.acknowledged)
+        try:
+            total = client.ft("live").search(Query("word0 @n:[0 inf]").paging(0, 0)).total
+        except (RedisError, RedisClusterException) as error:
+            self.errors.append(error)
+        else:
+            self.answered_at.append(time.monotonic())
+            if not least <= total <= self.tried:
+                self.wrong.append((least, total))
+
+    def wait_for_both(self):
+        writes, searches = len(self.acknowledged) + 10, len(self.answered_at) + 10
+        until("more writes", lambda: len(self.acknowledged) >= writes)
+        until("more searches", lambda: len(self.answered_at) >= searches)
+
+
+@pytest.mark.release
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("kind", [MixedUnshardedCluster, MixedSeededCluster])
+def test_searches_go_on_and_miss_no_document_during_a_rolling_upgrade(tmp_path, by_tls, kind):
+    """The new nodes announce their builds on the bus, which the old ones must skip."""
+    options = {"nodes": 6, "cluster-write-acks": "0"} if kind is MixedSeededCluster else {}
+    count = int(os.environ.get("STARLING_UPGRADE_DOCUMENTS", "3000"))
+    with kind(tmp_path / "cluster", releases.LATEST, tls=by_tls, **options) as cluster:
+        cluster.starling("status", cluster.address, "--wait")
+
+        def ask(line):
+            port = cluster.primaries()[0].address[1]
+            return cluster.client(port).call(*line.split())
+
+        def wait(*flags):
+            cluster.starling("status", cluster.address, *flags, "--wait", "--timeout", "600")
+
+        ask("FT.CREATE i ON JSON SCHEMA $.text AS text TEXT")
+        ask("FT.ALTER i SCHEMA ADD $.n AS n NUMERIC")
+        ask("FT.ALIASADD live i")
+        with cluster.redis() as client, client.pipeline() as writes:
+            for number in range(count):
+                Documents.add(writes, number)
+                if number % 1000 == 999 or number == count - 1:
+                    writes.execute()
+        for port in cluster.ports:
+            cluster.client(port).call("BGREWRITEAOF")
+        with Documents(cluster, count) as load:
+            load.wait_for_both()
+            for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
+                wait("--can-stop", f"{HOST}:{port}")
+                cluster.replace(port, upgrade=True)
+                wait()
+                assert info(cluster.client(port), "modules")["search_indexes_building"] == "0"
+                load.wait_for_both()
+        # redis-py's own retries bridge a restart. It waits if it has asked a node that saves before its exit.
+        assert load.errors == []
+        gap_s = max(later - earlier for earlier, later in pairwise(load.answered_at))
+        print(f"{len(load.answered_at)} searches, with a longest gap of {gap_s:.2f} s")
+        assert load.wrong == []
+        with cluster.redis() as client:
+            assert client.exists(*map(str, load.acknowledged)) == len(load.acknowledged)
+        for port in cluster.ports:
+            cluster.check_bus(port)

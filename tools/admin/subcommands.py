@@ -554,7 +554,10 @@ def failover(
     *,
     access: Access,
 ) -> None:
-    """Promote a replica to primary, and wait until the failover is complete."""
+    """Promote a replica to primary, and wait until the failover is complete.
+
+    Without --force or --takeover, it first waits until the replica has built its search indexes.
+    """
     if force and takeover:
         raise AdminError("--force and --takeover are mutually exclusive")
     option = "FORCE" if force else "TAKEOVER" if takeover else ""

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import psutil
 
 from starling.tools.admin.client import AdminError
+from starling.tools.admin.health.fitness import BUILDS_INDEXES, builds_indexes
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.live.processes import Process, is_paused, paused_process_at
@@ -28,8 +29,8 @@ class Action(NamedTuple):
 
 
 def failover(monitor: ClusterMonitor, member: Member) -> Action:
-    """Returns an action that sends CLUSTER FAILOVER to `member` if it is a replica, or to its most up-to-date
-    replica if it is a primary.
+    """Returns an action that sends CLUSTER FAILOVER to `member` if it is a replica, or to its best replica
+    if it is a primary.
 
     Raises AdminError if a primary has no healthy replica.
     """
@@ -39,13 +40,15 @@ def failover(monitor: ClusterMonitor, member: Member) -> Action:
         ready = [one for one in ready if monitor.state(one) == "ok"]
         if not ready:
             raise AdminError(f"{monitor.name(member)} has no replica that could take over")
-        replica = max(ready, key=lambda one: monitor.of(one).number("slave_repl_offset"))
+        built = [one for one in ready if not builds_indexes(monitor.of(one).fields)]
+        replica = max(built or ready, key=lambda one: monitor.of(one).number("slave_repl_offset"))
 
     def run() -> None:
         with closing(monitor.client(replica)) as client:
             client.call("CLUSTER", "FAILOVER")
 
-    return Action(f"Make {monitor.name(replica)} the primary of its shard?", run)
+    warning = f" It {BUILDS_INDEXES}." if builds_indexes(monitor.of(replica).fields) else ""
+    return Action(f"Make {monitor.name(replica)} the primary of its shard?{warning}", run)
 
 
 def pause(monitor: ClusterMonitor, member: Member) -> Action:

@@ -20,6 +20,8 @@ def test_failover_goes_to_the_replica_of_a_primary() -> None:
         with pytest.raises(AdminError, match="has no replica"):
             actions.failover(monitor, member_at(monitor, 2))
         action.run()
+        monitor.of(member_at(monitor, 4)).fields["cluster_successor_status"] = "building-indexes"
+        assert "still building" in actions.failover(monitor, member_at(monitor, 1)).question
     assert fake.sent("CLUSTER FAILOVER") == [4]
 
 

@@ -6,11 +6,14 @@ member has not reported counts against it.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.client import key_count
 from starling.tools.admin.health.reports import ClusterReport, NodeReport
 
 NO_FAILOVER = "has cluster-replica-no-failover or replica-priority 0"
+BUILDS_INDEXES = "is still building its search indexes"
 _LAG_MAX_S = 2
 _LAG_MAX_BYTES = 32 << 20
 """The offsets are read one by one, so some gap is normal. A successor must also close it in time."""
@@ -71,6 +74,8 @@ class Fitness:
             return NO_FAILOVER
         if reason := self.why_not_well(replica) or self.why_not_synced(replica):
             return reason
+        if builds_indexes(node.fields):
+            return BUILDS_INDEXES
         assumed = "apply-error" if node.fields.get("slave_apply_status") == "err" else "ok"  # Release 1.1
         if (status := node.fields.get("cluster_successor_status", assumed)) != "ok":
             return f"reports cluster_successor_status:{status}"
@@ -139,6 +144,11 @@ class Fitness:
 
         working = {login(each) for each in self._report.members if each.link == "up"}
         return [each for each in self.usable_spares() if login(each) not in working]
+
+
+def builds_indexes(fields: Mapping[str, str]) -> bool:
+    """Whether a replica's CLUSTER INFO says that a hand-over to it would stop searches."""
+    return fields.get("cluster_successor_status") == "building-indexes"
 
 
 def voter_ids(node: NodeReport) -> set[str]:

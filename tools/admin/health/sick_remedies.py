@@ -37,6 +37,7 @@ def disk_remedies(
 ) -> Iterator[Remedy]:
     health = node.fields.get("cluster_node_health", "")
     if healthy := [each for each in synced if not each.sickness]:
+        healthy.sort(key=lambda each: each.indexes.building if each.indexes else 0)
         action = "Hand over to a healthy replica, unless cluster-sick-failover does so first"
         yield Remedy(action, f"starling failover {show(healthy[0].address)}")
     yield disk_repair(primary, needs_save=health == "save-failed")

@@ -13,10 +13,11 @@ from starling.tools.admin.client import key_count
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity, worst
-from starling.tools.admin.health.fitness import NO_FAILOVER, Fitness, voter_ids
+from starling.tools.admin.health.fitness import BUILDS_INDEXES, NO_FAILOVER, Fitness, voter_ids
 from starling.tools.admin.health.reports import ClusterReport, NodeReport, names
 from starling.tools.admin.health.slots import SLOTS_UNASSIGNED
 from starling.tools.admin.health.writes import is_out_of_memory, required_replicas
+from starling.tools.admin.nodes.index_usage import index_memory_note
 from starling.tools.admin.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.admin.settings.differing import differing
 from starling.tools.admin.settings.state import DIRECTIVE, USER
@@ -90,6 +91,12 @@ SUCCESSOR_LAGS = Kind(
     Severity.ERROR,
     "The replica that would take over is too far behind to be sure of catching up during the shutdown",
     "Wait until it has caught up. If it never does, write less or speed up its replication link",
+)
+SUCCESSOR_BUILDS = Kind(
+    "stop-successor-builds",
+    Severity.ERROR,
+    "The replica that would take over is still building its search indexes, so searches would stop",
+    "Wait for the build to finish",
 )
 SMALL_SUCCESSOR = Kind(
     "stop-successor-too-small",
@@ -316,6 +323,12 @@ class _Stop:
         reasons = [self._fitness.why_not_successor(each) for each in replicas]
         if not all(reasons):
             return
+        if BUILDS_INDEXES in reasons:
+            builder = replicas[reasons.index(BUILDS_INDEXES)]
+            percent = self._report.of(builder).number("search_build_percent")
+            text = f"{builder.name} {BUILDS_INDEXES} ({percent}% done), so searches would stop"
+            yield SUCCESSOR_BUILDS.found([member, builder], f"{text} if it took over from {member.name}")
+            return
         listed = _listed([f"{each.name} {why}" for each, why in zip(replicas, reasons, strict=True)])
         cost = (
             f"Its {counted(member.slots, 'slot')} would be down until it is back, and its "
@@ -340,7 +353,7 @@ class _Stop:
             if is_small and self._fitness.why_not_successor(replica) != NO_FAILOVER:
                 text = f"{replica.name} exceeds its maxmemory, so it would evict keys or refuse writes"
                 command = _config_set(replica, f"maxmemory {own_bytes}")
-                yield SMALL_SUCCESSOR.found([replica], text, command=command)
+                yield SMALL_SUCCESSOR.found([replica], text + index_memory_note(node.fields), command=command)
 
     def _other_users(self) -> Iterator[Finding]:
         """This only warns, since a rolling restart that changes a user passes through this state."""
@@ -507,7 +520,8 @@ def _disk_fault(node: NodeReport) -> str:
     """A failed save counts even where it stops no writes, because a full sync needs the same disk."""
     fields, files = node.fields, node.settings.files if node.settings else None
     # A snapshot is usually smaller than the data in memory.
-    needed_bytes = max(_FREE_MIN_BYTES, node.number("used_memory_dataset") // 2)
+    data_bytes = node.number("used_memory_dataset") - node.number("search_used_memory_indexes")
+    needed_bytes = max(_FREE_MIN_BYTES, data_bytes // 2)
     if files and files.free_bytes is not None and files.free_bytes < needed_bytes:
         return f"it has {files.free_bytes:,} bytes free, which may not hold a snapshot"
     if (

@@ -41,6 +41,13 @@ class Faults:
 
 
 def _not_serving(report: ClusterReport) -> str:
-    """A primary refuses clients for a moment after a restart or a partition, which is no finding."""
-    down = (each for each in report.owners if report.of(each).fields.get("cluster_state") == "fail")
-    return next((f"waiting for {each.name} to serve clients" for each in down), "")
+    """A primary refuses clients for a moment after a restart or a partition, which is no finding. A node that
+    has loaded its data makes searches wait until it has built their indexes, which is only a warning.
+    """
+    for member in report.members:
+        node = report.of(member)
+        if member.slots and node.fields.get("cluster_state") == "fail":
+            return f"waiting for {member.name} to serve clients"
+        if node.number("search_indexes_loading"):
+            return f"waiting for {member.name} to build its search indexes"
+    return ""

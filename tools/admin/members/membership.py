@@ -8,11 +8,20 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
+from starling.tools.admin.client import (
+    Address,
+    AdminError,
+    Client,
+    ServerError,
+    UnreachableError,
+    parse_fields,
+    show,
+)
 from starling.tools.admin.common.interrupts import if_unfinished
 from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.health.fitness import BUILDS_INDEXES, builds_indexes
 from starling.tools.admin.members.form import bus_port_of, require_empty, resolve, view, wait_until_met
 from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.admin.members.saving import save_views
@@ -21,6 +30,7 @@ from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.topology import Cluster, Member, known_ids
 
 _WAIT_S = 30.0
+_BUILD_WAIT_S = 1800.0
 
 
 def add_node(
@@ -282,6 +292,16 @@ def _forget(client: Client, node_id: str) -> str:
     return ""
 
 
+def _builds_indexes(client: Client) -> str:
+    texts = client.pipeline([("CLUSTER", "INFO"), ("INFO", "modules")])
+    permitted = b"\n".join(each for each in texts if isinstance(each, bytes))
+    fields = parse_fields(permitted.decode(errors="replace").splitlines())
+    if not builds_indexes(fields):
+        return ""
+    done = fields.get("search_build_percent", "?")
+    return f"{show(client.address)} {BUILDS_INDEXES} ({done}% done). CLUSTER FAILOVER would not wait for that"
+
+
 def failover(
     client: Client, option: str, *, timeout_s: float = 10.0, report: Callable[[str], None] | None = None
 ) -> float:
@@ -290,6 +310,8 @@ def failover(
     `option` is the argument of CLUSTER FAILOVER: "", "FORCE" or "TAKEOVER".
     """
     started_s = time.monotonic()
+    if not option:
+        wait_until("the replica", partial(_builds_indexes, client), _BUILD_WAIT_S, report)
     try:
         when_loaded(partial(client.call, "CLUSTER", "FAILOVER", *([option] if option else [])), report)
     except ServerError as error:
