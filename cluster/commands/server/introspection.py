@@ -166,7 +166,14 @@ def _entry(ctx: Context, build: Callable[[CommandSpec], Reply], spec: CommandSpe
 
 
 def _describer(ctx: Context) -> Callable[[CommandSpec], Reply]:
-    return describe if ctx.server.core is None or ctx.server.is_sharded else _describe_unsharded
+    if ctx.server.core is None:
+        return describe
+    return _describe_sharded if ctx.server.is_sharded else _describe_unsharded
+
+
+def _describe_sharded(spec: CommandSpec) -> Reply:
+    """redis-py has no rule for routing FT.HYBRID, and sends it only if it has a key. Any node will do."""
+    return describe(spec, (1, 1, 1) if spec.name == "ft.hybrid" else None)
 
 
 def _describe_unsharded(spec: CommandSpec) -> Reply:
