@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.rdb import codes
-from starling.protocol.rdb.module_data import Field, module_id, write_fields
+from starling.protocol.rdb.module_data import Field, SavedField, module_id, write_fields
 from starling.protocol.rdb.writer import Writer
 
 
@@ -41,8 +42,8 @@ class ValueType(NamedTuple):
     """Its keyspace events, which have the class `d`."""
     load: Callable[[int, list[Field]], DeclaredValue]
     """Builds a value from an encoding version and untrusted module data, or raises CorruptPayload."""
-    save: Callable[[Any], bytes]
-    """Returns the one string of its module data."""
+    save: Callable[[Any], Iterable[SavedField]]
+    """Returns the fields of its module data."""
     copy: Callable[[Any], DeclaredValue]
     digest: Callable[[Any], bytes]
     """Returns what digests cover: all content, in a form that is the same on a primary and its replicas."""
@@ -57,6 +58,12 @@ class ValueType(NamedTuple):
 
     It keeps its position in the list, which starts empty. The value may be another one by the next step.
     """
+    capability: Capability = NO_CAPABILITIES
+    """The one of DATA_FEATURES that a node needs to hold such a value."""
+    commands: Callable[[Any, bytes], Iterator[list[bytes]]] | None = None
+    """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
+    checks_size: bool = False
+    """Whether RESTORE refuses a value beyond proto-max-bulk-len or maxmemory, as its own commands do."""
 
 
 class DeclaredValue:

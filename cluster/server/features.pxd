@@ -7,10 +7,8 @@ from starling.cluster.server.server cimport Server
 from starling.cluster.store.key_entry cimport KeyEntry, collection_in
 from starling.cluster.store.table cimport Slot
 
-cdef dict _FEATURE_OF_TYPE
 
-
-@cython.locals(server=Server, primary_side=PrimarySide, replica=Replica, is_missing=bint)
+@cython.locals(server=Server, primary_side=PrimarySide, replica=Replica, lacking=cython.ulonglong)
 cpdef use_feature(Context ctx, object feature)
 cpdef record_feature(Server server, object feature)
 cpdef use_value(Context ctx, object value)

@@ -12,23 +12,24 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.json.document import Document
 from starling.cluster.store.key_entry import collection_in
 from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
-
-_FEATURE_OF_TYPE: dict[type, int] = {Document: Capability.JSON.value}
+from starling.protocol.value_types import DECLARED
 
 
 def use_feature(ctx: Context, feature: int) -> None:
     """Call it before a write that needs this capability. Raises CommandError if another node lacks it."""
     server = ctx.server
     primary_side = server.primary_side
-    is_missing = server.core is not None and bool(server.core.members.lacking)
+    lacking = 0
+    if server.core is not None:
+        for bits in server.core.members.lacking.values():
+            lacking |= bits
     for replica in primary_side.replicas:
-        is_missing |= replica.lacking != 0
-    if is_missing:
+        lacking |= replica.lacking
+    if lacking and lacking & feature:
         _protect_older_nodes(ctx, Capability(feature))
     record_feature(server, feature)
 
@@ -42,9 +43,9 @@ def record_feature(server: Server, feature: int) -> None:
 
 def use_value(ctx: Context, value: object) -> None:
     """Like use_feature(), before a value of any type is stored."""
-    feature = _FEATURE_OF_TYPE.get(type(value))
-    if feature is not None:
-        use_feature(ctx, feature)
+    declared = DECLARED.get(type(value))
+    if declared is not None:
+        use_feature(ctx, declared.capability.value)
 
 
 def _protect_older_nodes(ctx: Context, feature: Capability) -> None:
@@ -57,6 +58,8 @@ def _protect_older_nodes(ctx: Context, feature: Capability) -> None:
             if session := server.sessions.get(each.session_id):
                 server.runner.close_client(session)
     elif reason := _older_member(server, feature) or _older_replica(replicas):
+        if feature in [each.capability for each in DECLARED.values()]:
+            server.replication.formats.refused_features |= feature.value
         raise CommandError(f"ERR {feature.name} writes are refused until all nodes support them: {reason}")
 
 
@@ -81,10 +84,11 @@ def _older_replica(replicas: list[Replica]) -> str:
 
 def sync_obstacle(server: Server, replica: Replica) -> str:
     """Says why a replica could not load our data, or returns "". It would drop its own before it noticed."""
-    if replica.lacking & Capability.SEARCH and server.search:
+    if server.search and replica.lacking & server.search.definitions().capability:
         return "there are search indexes, which the replica's older release cannot keep. Upgrade it"
     formats = server.replication.formats
-    for kind, feature in _FEATURE_OF_TYPE.items():
+    for kind, declared in DECLARED.items():
+        feature = declared.capability.value
         if replica.lacking & feature & formats.held_features:
             if _has_key_of_type(server, kind):
                 name = Capability(feature).name

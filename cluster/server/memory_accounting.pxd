@@ -19,4 +19,5 @@ cdef class MemoryAccounting:
     cpdef Py_ssize_t limited_bytes(self) except? -1
     @cython.locals(size=Py_ssize_t)
     cpdef wrote(self, argv)
+    cpdef allocated(self, Py_ssize_t size)
     cpdef freed(self, Py_ssize_t count)

@@ -241,6 +241,10 @@ class MemoryAccounting:
         size = WRITE_BYTES
         for arg in argv:
             size += len(arg)
+        self.allocated(size)
+
+    def allocated(self, size: int) -> None:
+        """Adds to the estimated growth since the last measurement."""
         self._estimated_bytes += size
         self.written_bytes += size
 

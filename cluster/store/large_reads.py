@@ -27,9 +27,11 @@ from starling.protocol.rdb import codes, streams
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.large_strings import read_string
 from starling.protocol.rdb.legacy import read_ziplist
+from starling.protocol.rdb.module_data import read_id, read_large_fields
 from starling.protocol.rdb.partial_reads import Reading, arrived, counted
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
+from starling.protocol.value_types import declared_type
 
 _INTEGER_BYTES_MAX = 20
 
@@ -43,6 +45,11 @@ def read_large(limits: Limits, source: Source, kind: int, producers: bytes) -> R
         return (yield from read_string(source))
     if kind in codes.STREAMS:
         return (yield from _stream(source, kind, producers))
+    if kind == codes.MODULE_2:
+        name, version = yield from arrived(source, read_id)
+        declared = declared_type(name, version)
+        assert declared is not None
+        return declared.load(version, (yield from read_large_fields(source)))
     value: Value
     if kind == codes.SET:
         value = yield from _set(source, limits)

@@ -20,6 +20,7 @@ from starling.cluster.store.values.views import in_small_batches
 from starling.protocol.doubles import format_shortest
 from starling.protocol.rdb.records import RDB_VERSION
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.value_types import DeclaredValue
 
 ITEMS_PER_COMMAND = 64
 _CHUNK_BYTES = 64 * 1024
@@ -91,8 +92,10 @@ def commands_for(key: bytes, value: Collection, version: int) -> Iterator[list[b
                 yield [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]
     elif isinstance(value, Stream) and is_large(value) and can_split(value):
         yield from stream_commands(key, value, version)
+    elif isinstance(value, DeclaredValue) and is_large(value) and (commands := value.value_type().commands):
+        yield from commands(value, key)
     else:
-        # Only RESTORE can recreate a declared type, or a stream's group counters and deleted ids.
+        # Only RESTORE can recreate most declared values, or a stream's group counters and deleted ids.
         yield [b"RESTORE", key, b"0", dump.dump(value, version=version)]
 
 

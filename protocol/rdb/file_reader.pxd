@@ -17,7 +17,7 @@ cdef class FileReader:
     cdef public list skipped_modules
     cdef public dict templates
     cdef public set importing_slots
-    cdef object _crc, _on_unsupported, _read_value, _read_large, _large
+    cdef object _crc, _on_unsupported, _on_module_string, _read_value, _read_large, _large
 
     @cython.locals(code=int, expire_ms=cython.longlong, metadata=str)
     cdef object _next(self, Source source)

@@ -60,6 +60,7 @@ class FileReader:
     A key whose type Starling cannot hold raises UnsupportedKey. If `on_unsupported` is given, it receives
     that error instead, and the key is skipped if its layout is known. Module data that belongs to no key is
     always skipped, and `skipped_modules` collects its type names. Declared types have no use for theirs.
+    `on_module_string` receives each string of that data with the type name, possibly more than once.
 
     `importing_slots` lists the slots that an atomic slot migration was still importing. The keys in them are
     incomplete copies of another shard's keys, and are skipped unless `keeps_importing` is set.
@@ -79,6 +80,7 @@ class FileReader:
         checksum: bool = True,
         relaxed: bool = False,
         on_unsupported: Callable[[UnsupportedKey], None] | None = None,
+        on_module_string: Callable[[str, bytes], None] | None = None,
         keeps_importing: bool = False,
         skips_values: bool = False,
         read_value: Callable[[Source, int], Any] | None = None,
@@ -90,6 +92,7 @@ class FileReader:
         self.importing_slots: set[int] = set()
         self.templates: Templates = {}
         self._on_unsupported = on_unsupported
+        self._on_module_string = on_module_string
         self._keeps_importing = keeps_importing
         self._skips_values = skips_values
         self._read_value = read_value
@@ -160,6 +163,11 @@ class FileReader:
         except CorruptPayload as corruption:
             raise CorruptFile(self._base + self._mark, str(corruption)) from None
 
+    def _can_be_large(self, source: Source, kind: int) -> bool:
+        if kind == codes.MODULE_2:
+            return not self._skips_values and not foreign.is_foreign_key(source, kind)
+        return can_be_large(kind, self.version)
+
     def _start_large(self, kind: int, part: KeyRecord) -> None:
         assert self._read_large is not None
         self._large = part, self._read_large(self._source, kind, self.pending_producers)
@@ -214,7 +222,7 @@ class FileReader:
         while True:
             self._mark = source.position
             code = source.byte()
-            if self._is_next_large and not metadata and can_be_large(code, self.version):
+            if self._is_next_large and not metadata and self._can_be_large(source, code):
                 self._start_large(code, self._key(source.string(), None, expire_ms, idle_s, frequency))
                 return None
             if code == _STRING and not metadata and not self._skips_values:
@@ -323,7 +331,7 @@ class FileReader:
             case codes.HASH_TEMPLATE if versions.has_templates(self.version):
                 read_template(source, self.templates)
             case codes.MODULE_AUX:
-                name = foreign.skip_module_aux(source)
+                name = foreign.skip_module_aux(source, self._on_module_string)
                 is_new = name not in self.skipped_modules and declared_type(name) is None
                 if is_new and len(self.skipped_modules) < _MODULES_MAX:
                     self.skipped_modules.append(name)

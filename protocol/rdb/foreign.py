@@ -5,11 +5,12 @@ Module data describes its own layout, so it can be skipped without the module.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from starling.protocol.rdb import codes, versions
 from starling.protocol.rdb.errors import CorruptPayload
-from starling.protocol.rdb.module_data import read_id, skip_fields, unpack_name
+from starling.protocol.rdb.module_data import read_fields, read_id, skip_fields, unpack_name
 from starling.protocol.rdb.source import Source
 from starling.protocol.value_types import declared_type
 
@@ -83,10 +84,12 @@ def _skip_array(source: Source) -> None:
             raise CorruptPayload(f"array element of unknown kind {tag}")
 
 
-def skip_module_aux(source: Source) -> str:
+def skip_module_aux(source: Source, on_string: Callable[[str, bytes], None] | None) -> str:
     """Skips module data that belongs to no key, such as search index definitions. Returns its type name."""
     name, _ = read_id(source)
-    skip_fields(source)
+    for field in read_fields(source):
+        if on_string is not None and isinstance(field, bytes):
+            on_string(name, field)
     return name
 
 

@@ -18,7 +18,7 @@ _DISTANCE_MAX = 8192
 _LITERALS_MAX = 32
 
 
-def write_string(writer: Writer, text: bytes | bytearray) -> Iterator[None]:
+def write_string(writer: Writer, text: bytes | bytearray | memoryview) -> Iterator[None]:
     """Writes a string, and yields after each block.
 
     Blocks that are compressed separately add up to valid LZF. Their total size comes first, so those that are

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from functools import cache, lru_cache
+from collections.abc import Iterable, Iterator
+from functools import cache, lru_cache, partial
 from string import ascii_lowercase, ascii_uppercase, digits
+from struct import unpack
 from typing import Final, TypeAlias
 
 from starling.protocol.rdb.errors import CorruptPayload
-from starling.protocol.rdb.large_strings import BLOCK_BYTES, write_string
+from starling.protocol.rdb.large_strings import BLOCK_BYTES, read_string, write_string
+from starling.protocol.rdb.partial_reads import Reading, arrived, string_header
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.writer import Writer
 
 Field: TypeAlias = bytes | int
 """A string, or the bits of a number."""
+SavedField: TypeAlias = bytes | memoryview | int | float
+"""A string, an unsigned integer or a double."""
 
 _NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
 _VERSIONS: Final = 1 << 10
@@ -42,14 +46,40 @@ def unpack_name(bits: int, characters: int) -> str:
 
 def read_fields(source: Source) -> Iterator[Field]:
     while (opcode := source.length()) != _END:
+        yield source.string() if opcode == _STRING else _number(source, opcode)
+
+
+def read_large_fields(source: Source) -> Reading[list[Field]]:
+    """Like read_fields(), while the data arrives."""
+    fields: list[Field] = []
+    while (opcode := (yield from arrived(source, Source.length))) != _END:
         if opcode == _STRING:
-            yield source.string()
-        elif opcode in (_SIGNED, _UNSIGNED):
-            yield source.length()
-        elif opcode in (_FLOAT, _DOUBLE):
-            yield int.from_bytes(source.take(4 if opcode == _FLOAT else 8), "little")
+            fields.append((yield from read_string(source)))
         else:
-            raise CorruptPayload(f"unknown opcode {opcode} in module data")
+            fields.append((yield from arrived(source, partial(_number, opcode=opcode))))
+    return fields
+
+
+def string_bytes(source: Source) -> int:
+    """Skips the fields, and returns the size of their strings without decompressing any."""
+    size = 0
+    while (opcode := source.length()) != _END:
+        if opcode == _STRING:
+            start = source.position
+            size += string_header(source)[1]
+            source.position = start
+            source.skip_string()
+        else:
+            _number(source, opcode)
+    return size
+
+
+def _number(source: Source, opcode: int) -> int:
+    if opcode in (_SIGNED, _UNSIGNED):
+        return source.length()
+    if opcode in (_FLOAT, _DOUBLE):
+        return int.from_bytes(source.take(4 if opcode == _FLOAT else 8), "little")
+    raise CorruptPayload(f"unknown opcode {opcode} in module data")
 
 
 def skip_fields(source: Source) -> None:
@@ -57,11 +87,27 @@ def skip_fields(source: Source) -> None:
         pass
 
 
-def write_fields(writer: Writer, string: bytes) -> Iterator[None]:
-    """Writes a string as the only field, and yields after each block of a large one."""
-    writer.length(_STRING)
-    if len(string) > BLOCK_BYTES:
-        yield from write_string(writer, string)
-    else:
-        writer.string(string)
+def as_double(bits: int) -> float:
+    """Returns the double in a field."""
+    value: float = unpack("<d", bits.to_bytes(8, "little"))[0]
+    return value
+
+
+def write_fields(writer: Writer, fields: Iterable[SavedField]) -> Iterator[None]:
+    """Writes all fields of a value, and yields after each block of output."""
+    for field in fields:
+        if isinstance(field, int):
+            writer.length(_UNSIGNED)
+            writer.length(field)
+        elif isinstance(field, float):
+            writer.length(_DOUBLE)
+            writer.double(field)
+        else:
+            writer.length(_STRING)
+            if len(field) > BLOCK_BYTES:
+                yield from write_string(writer, field)
+            else:
+                writer.string(bytes(field))
+        if len(writer.out) > BLOCK_BYTES:
+            yield
     writer.length(_END)

@@ -128,6 +128,23 @@ def test_an_old_replica_never_gets_an_index(launch):
     assert old.run("DBSIZE") == b":2\r\n"
 
 
+def test_a_replica_of_release_1_3_gets_only_the_indexes_that_it_can_keep(launch):
+    node, old = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LATEST))
+    lean = "FT.CREATE lean NOOFFSETS SCHEMA t TEXT"
+    node.run(*FILL, "FT.CREATE named SCHEMA nofreqs TEXT")
+    old.replicate(node)
+    assert b"INDEX_OPTIONS writes are refused" in node.do(*lean.split())
+    old.run("CONFIG SET masteruser nobody masterauth wrong", "CLIENT KILL TYPE master")
+    node.wait_for("replication", "connected_slaves", "0")
+    node.run(lean)
+    old.ok("CONFIG", "SET", "masteruser", "", "masterauth", "")
+    old.wait_for_log("Can't SYNC: there are search indexes")
+    node.run("FT.DROPINDEX lean")
+    old.catch_up(node)
+    assert_filled(old)
+    assert "Failed to apply" not in old.log
+
+
 def test_an_unsharded_cluster_treats_a_query_like_any_read(tmp_path):
     query = "FT.SEARCH", "x", "*", "LIMIT", 0, 0
     options = {"node_timeout_ms": 15_000, "cluster_settle_ms": 200, "cluster_write_acks_timeout_ms": 60_000}

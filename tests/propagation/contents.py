@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from starling.cluster.server.server import Server
-from starling.cluster.store.json.document import Document
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.hyperloglog import is_sketch
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.stream_id import ID_MAX, format_id
+from starling.protocol.value_types import DeclaredValue
 
 LIBRARY = "library"
 _ALL = 1 << 20
@@ -44,8 +44,8 @@ def _value(value: object, now_ms: int) -> object:
     if isinstance(value, (bytes, bytearray)):
         # As in Redis, PFCOUNT caches its result in a HyperLogLog's header even on a replica.
         return bytes(value[:8] + value[16:] if is_sketch(value) else value)
-    if isinstance(value, Document):
-        return {"json": value.text()}
+    if isinstance(value, DeclaredValue):
+        return {value.value_type().category: value.value_type().digest(value)}
     if isinstance(value, Set):
         return set(value)
     if isinstance(value, Hash):

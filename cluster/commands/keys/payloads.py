@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from starling.cluster.commands.allocations import check_allocation
 from starling.cluster.commands.expirations import expires_now
 from starling.cluster.commands.keys.generic import put_new
 from starling.cluster.commands.tokens import int64, is_option
@@ -20,12 +21,17 @@ from starling.cluster.store.dump import (
     restore,
     value_needs,
 )
+from starling.cluster.store.footprint import SAMPLED_MEMBERS, estimated_bytes
 from starling.cluster.store.frequency import is_lfu_policy
 from starling.cluster.store.values.types import Value
 from starling.protocol.keyslot import key_slot
+from starling.protocol.rdb import codes
 from starling.protocol.rdb.errors import BadFooter, CorruptPayload, UnsupportedType, quote_key
+from starling.protocol.rdb.module_data import read_id, string_bytes
+from starling.protocol.rdb.source import open_payload
 from starling.protocol.rdb.versions import is_newer_payload
 from starling.protocol.resp.types import OK, Reply
+from starling.protocol.value_types import declared_type
 
 RESTORE_SYNTAX = (
     "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:integer] [FREQ frequency:integer]"
@@ -39,6 +45,7 @@ RESTORE_HISTORY = (
 
 FREQUENCY_MAX = 255
 _INT64_MAX = (1 << 63) - 1
+_MODULE_VALUE = bytes([codes.MODULE_2])
 
 
 @command(
@@ -225,6 +232,8 @@ def _value(ctx: Context, key: bytes, payload: bytes) -> Value:
     relaxed = ctx.server.accepts_unknown_rdb
     ctx.server.statistics.validated_payloads += 1
     try:
+        if payload.startswith(_MODULE_VALUE) and not repairs:
+            _check_size(ctx, key, payload, relaxed)
         return restore(payload, ctx.server.options, not ctx.server.faults.skips_checksums, repairs, relaxed)
     except BadFooter:
         raise CommandError("ERR DUMP payload version or checksum are wrong") from None
@@ -234,3 +243,14 @@ def _value(ctx: Context, key: bytes, payload: bytes) -> Value:
         ) from None
     except CorruptPayload:
         raise CommandError("ERR Bad data format") from None
+
+
+def _check_size(ctx: Context, key: bytes, payload: bytes, relaxed: bool) -> None:
+    """A compressed payload can expand almost a hundredfold."""
+    source = open_payload(payload, checksum=False, relaxed=relaxed)
+    source.byte()
+    declared = declared_type(*read_id(source))
+    if declared is not None and declared.checks_size:
+        size, entry = string_bytes(source), ctx.db.stored(key)
+        replaced = 0 if entry is None else min(size, estimated_bytes(key, entry, SAMPLED_MEMBERS))
+        check_allocation(ctx, replaced, size - replaced)

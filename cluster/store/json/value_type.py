@@ -11,6 +11,7 @@ from starling.cluster.store.json import memory
 from starling.cluster.store.json.cbor import cbor_to_json
 from starling.cluster.store.json.document import Document
 from starling.cluster.store.json.parser import STORED_DEPTH_MAX, parse
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field
 from starling.protocol.value_types import ValueType, declare
@@ -55,12 +56,13 @@ declare(
         command="JSON.GET",
         events=[b"json." + name for name in _EVENTS.split()],
         load=_load,
-        save=Document.text,
+        save=lambda document: (document.text(),),
         copy=lambda document: Document(document.text()),
         digest=Document.text,
         matches=_matches,
         size=memory.allocations,
         free=memory.free,
         defragment=memory.defragment,
+        capability=Capability.JSON,
     ),
 )

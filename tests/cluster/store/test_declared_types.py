@@ -57,7 +57,7 @@ WORDS = ValueType(
     command="WORDS.ADD",
     events=(b"words.add",),
     load=lambda _version, fields: Words(fields[0]),
-    save=Words.text,
+    save=lambda words: [words.text()],
     copy=lambda words: Words(words.text()),
     digest=Words.text,
     matches=lambda words, other: words.root == other.root,
