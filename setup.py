@@ -93,6 +93,7 @@ __attribute__((cold)) static void __Pyx_AddTraceback(const char *, int, int, con
 
 FULLY_OPTIMIZED = (
     *CYTHON,
+    "starling.cluster.commands.bloom.",
     "starling.cluster.commands.json.",
     "starling.cluster.engine.",
     "starling.cluster.node.",
@@ -104,6 +105,7 @@ FULLY_OPTIMIZED = (
     "starling.cluster.search.text.occurrences",
     "starling.cluster.search.text.patterns",
     "starling.cluster.server.aof_buffer",
+    "starling.cluster.store.bloom.",
     "starling.cluster.store.json.",
     "starling.cluster.store.keyspace",
     "starling.cluster.store.random_keys",

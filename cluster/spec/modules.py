@@ -12,11 +12,15 @@ class Module(NamedTuple):
     version: int
 
 
-MODULE_OF_GROUP: Final = {"json": Module("ReJSON", 20803), "search": Module("search", 21005)}
+MODULE_OF_GROUP: Final = {
+    "json": Module("ReJSON", 20803),
+    **dict.fromkeys(("search", "suggestion"), Module("search", 21005)),
+    "bloom": Module("bf", 20802),
+}
 """The module that has each group of commands in Redis."""
+MODULES: Final = tuple(dict.fromkeys(MODULE_OF_GROUP.values()))
 
 MODULE_LIST: Final[list[Reply]] = [
-    {b"name": name.encode(), b"ver": version, b"path": b"", b"args": []}
-    for name, version in MODULE_OF_GROUP.values()
+    {b"name": name.encode(), b"ver": version, b"path": b"", b"args": []} for name, version in MODULES
 ]
 """The modules in MODULE LIST and HELLO. As in Redis, a built-in one has an empty path."""

@@ -67,7 +67,12 @@ def _encode_reference(value: bytes, out: bytearray, references: References) -> N
 def _encode_other(value: Any, protocol: int, out: bytearray, references: References | None) -> None:
     """Encodes the less common types. Those that data commands return are tested before the table lookup."""
     kind = type(value)
-    if kind is float:
+    if kind is bool:
+        if protocol == 3:
+            add_line(out, b"#", b"t" if value else b"f")
+        else:
+            add_line(out, b":", b"1" if value else b"0")
+    elif kind is float:
         _encode_double_text(format_double(value), protocol, out)
     elif kind is Push:
         add_header(out, b">" if protocol == 3 else b"*", len(value))
@@ -144,13 +149,6 @@ def _encode_error(value: ErrorReply, _protocol: int, out: bytearray) -> None:
     add_line(out, b"-", value)
 
 
-def _encode_bool(value: bool, protocol: int, out: bytearray) -> None:
-    if protocol == 3:
-        out += b"#t\r\n" if value else b"#f\r\n"
-    else:
-        out += b":1\r\n" if value else b":0\r\n"
-
-
 def _encode_double_text(value: bytes, protocol: int, out: bytearray) -> None:
     if protocol == 3:
         add_line(out, b",", value)
@@ -190,7 +188,6 @@ _ENCODERS: Final[dict[type, Callable[..., None]]] = {
     Encoded: _add_encoded,
     Batch: _encode_batch,
     ErrorReply: _encode_error,
-    bool: _encode_bool,
     DoubleText: _encode_double_text,
     BigNumber: _encode_big_number,
     Verbatim: _encode_verbatim,

@@ -13,6 +13,7 @@ from tests.parity.compare import Command
 from tests.parity.drive import Family, name_of
 from tests.parity.families import families
 from tests.propagation.vocabulary import EXCLUDED, FILLS, SETTINGS, TEMPLATES, VALUES
+from tests.support.bloom_requests import BloomRequests
 from tests.support.json_requests import KEYS, JsonRequests
 
 TAG = b"{06S}"
@@ -49,6 +50,7 @@ class Requests:
         self._random = random
         self._tag = TAG if has_one_slot else b""
         self._json = JsonRequests(random.getrandbits(32))
+        self._bloom = BloomRequests(random.getrandbits(32))
         self.focus_on("string")
 
     def focus_on(self, group: str) -> None:
@@ -82,7 +84,9 @@ class Requests:
             return self.named(random.choice(self._favorites))
         if share > 0.55 and group == "json":
             return [self._from_json_parity() for _ in range(3)]
-        if share > 0.55:
+        if share > 0.55 and group == "bloom":
+            return [self._from_bloom_parity()]
+        if share > 0.55 and _FAMILIES[group]:
             return [self._from_family(random.choice(_FAMILIES[group]))]
         return self.named(random.choice(_BY_GROUP[group]))
 
@@ -118,6 +122,10 @@ class Requests:
         """Its paths fit its own documents, so those get the keys that other requests replace least often."""
         keys = {KEYS[0]: b"json:c", KEYS[1]: b"json:d", b"{j}text": b"string:a"}
         return tuple(self._tag + keys[arg] if arg in keys else arg for arg in self._json.request())
+
+    def _from_bloom_parity(self) -> Command:
+        name, *args = self._bloom.request()
+        return name, *(self._key() for _ in args[:1]), *args[1:]
 
     # Requests from the declared syntax
 

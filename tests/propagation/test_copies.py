@@ -25,7 +25,7 @@ from tests.propagation.shrinking import shrink
 from tests.propagation.vocabulary import EXCLUDED, TEMPLATES
 from tests.support.seeds import known_first
 
-COMMANDS_DEFAULT = 60_000
+COMMANDS_DEFAULT = 90_000
 COMMANDS = int(os.environ.get("STARLING_PROPAGATION_COMMANDS", COMMANDS_DEFAULT))
 FIRST_SEED = int(os.environ.get("STARLING_PROPAGATION_SEED", "0"))
 

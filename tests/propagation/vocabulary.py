@@ -38,7 +38,7 @@ VALUES = {
         "slot": "0 9000",
         "cursor": "0",
         "pattern library-name-pattern prefix": "* *a",
-        "type": "string hash ReJSON-RL",
+        "type": "string hash ReJSON-RL MBbloom-- trietype0",
         "start stop min max": "0 1 2 -1 (1 -inf +inf - + [a (c",
         "lowerbound upperbound": "-5 0 3 100",
         "ifdeq-digest ifdne-digest": "65cd25028f98f158 0000000000000000",
@@ -69,19 +69,32 @@ VALUES = {
         "json:value": f'1 0.1 true null "x" [] [1,[2]] {{"a":null,"n":3}} {{"a":[5]}} "{"long" * 270}" [1,',
         "suffix": f'"y" "\\u00e9\\n" "{"long" * 100}"',
         "indent newline space": "'' _",
+        "item data": _TEXTS,
+        "error_rate": "0.5 0.1 0.01 1e-322",
+        # The largest would exceed maxmemory, where a primary refuses what a replica would not.
+        "capacity expansion": "1 1 2 3 70000",
+        "iterator": "0 1 2 3 9",
+        "suggestion:string suggestion:prefix payload": "a ab ab Ab abc é ''",
     }.items()
     for name in names.split()
 }
 """The values of each argument in a command's declared syntax, by `group:name`, name or numeric type."""
 
 _SEARCHES = {
-    "create _createifnx": ["h PREFIX 1 hash: SCHEMA <field> TAG", "j ON JSON SCHEMA $.n AS n NUMERIC"],
+    "create _createifnx": [
+        "h PREFIX 1 hash: SCHEMA <field> TAG",
+        "j ON JSON SCHEMA $.n AS n NUMERIC",
+        "j ON JSON FILTER @n>0 SCHEMA $.n AS n NUMERIC",
+    ],
     "alter _alterifnx": ["h SCHEMA ADD <field> TEXT"],
     "dropindex _dropindexifx": ["h DD", "x"],
     "drop _dropifx": ["j", "x KEEPDOCS"],
     "aliasadd _aliasaddifnx aliasupdate": ["x h", "x j"],
     "aliasdel _aliasdelifx info": ["x"],
-    "search aggregate": ["h *", "j *"],
+    "search aggregate explain explaincli": ["h *", "j *"],
+    "hybrid": ["h SEARCH * VSIM @v abcd"],
+    "config|get config|help": ["*"],
+    "config|set": ["DEFAULT_DIALECT 1", "DEFAULT_DIALECT 2"],
     "tagvals": ["h <field>"],
     "cursor|read cursor|del": ["h 1"],
 }
@@ -170,6 +183,8 @@ FILLS = {
     "stream": "XGROUP CREATE <key> g 0 MKSTREAM; XADD <key> 1-* f v; XADD <key> 1-* f v; XADD <key> 2-* f v;"
     " XREADGROUP GROUP g <consumer> COUNT 2 STREAMS <key> >",
     "json": "JSON.SET <key> $ <document>; JSON.SET <key> $ <document> NX",
+    "bloom": "BF.INSERT <key> CAPACITY 2 ITEMS <item> <item> <item>",
+    "suggestion": "FT.SUGADD <key> <suggestion:string> 1; FT.SUGADD <key> <suggestion:string> -1 INCR",
 }
 """For each command group that has a data type, requests that give its other commands something to work on."""
 

@@ -56,6 +56,7 @@ _FORMS = {
     "small-set": "with a small set",
 }
 """The parts of a command's ID that its keywords and its data do not explain."""
+_BLOOM_FORMS = {"absent": "of an absent item", "present": "of a present item", "create": "of a first item"}
 _JSON_FORMS = {
     "whole": "of the root",
     "member": "of a member",
@@ -180,6 +181,10 @@ def _subject(row_id: str) -> str:
         return f"{sharded_search.SUBJECTS[parts[0]]}, on {nodes}"
     if family.startswith("search."):
         return f"{search.SUBJECTS[family.removeprefix('search.')]}, with {search.SIZES[parts[0]]:,} documents"
+    if family.startswith("bf."):
+        subject = "memory" if family == "bf.memory" else family.upper()
+        forms = [_BLOOM_FORMS[part] for part in parts[:-1]]
+        return f"{' '.join((subject, *forms))}, on filters with {parts[-1].replace('k', ',000')} items"
     return _json(family, *parts) if family.startswith("json.") else _FAMILIES[family](*parts)
 
 
@@ -191,7 +196,7 @@ def _json(name: str, *parts: str) -> str:
 
 def _command(case: Case, parts: list[str]) -> str:
     keywords = (
-        dict.fromkeys(re.findall(r"(?<!\S)[A-Z_]{2,}(?!\S)", request)) for request in case.request.split(";")
+        dict.fromkeys(re.findall(r"(?<!\S)[A-Z_.]{2,}(?!\S)", request)) for request in case.request.split(";")
     )
     text = " + ".join(map(" ".join, keywords))
     forms = [_FORMS[part] for part in parts if part in _FORMS and part.upper() not in text.split()]

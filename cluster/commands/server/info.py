@@ -17,7 +17,7 @@ from starling.cluster.server.info_text import InfoText, fixed
 from starling.cluster.server.latency import percentiles_usec
 from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command
-from starling.cluster.spec.modules import MODULE_OF_GROUP
+from starling.cluster.spec.modules import MODULES
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import FORM
@@ -28,7 +28,7 @@ Fields = dict[str, str | int]
 _ARCH_BITS = sys.maxsize.bit_length() + 1
 _MODULES = [
     f"name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[handle-io-errors]"
-    for name, version in MODULE_OF_GROUP.values()
+    for name, version in MODULES
 ]
 _FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
 """Replaces the characters that would break the INFO format if they appeared in a field name."""

@@ -45,7 +45,7 @@ class UnknownNameError(RuleError):
 
 
 def every_category() -> list[str]:
-    return [*CATEGORIES, *declared_categories(), "search"]
+    return [*CATEGORIES, *declared_categories()]
 
 
 def every_command() -> Iterator[CommandSpec]:

@@ -1,3 +1,6 @@
+from libc.stdint cimport uint64_t
+
+cpdef uint64_t murmur64a(object data, uint64_t seed) except? 0
 cpdef bytearray new_sketch()
 cpdef bytearray editable(object sketch)
 cpdef bint is_sketch(object value) except -1

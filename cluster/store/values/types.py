@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
-import starling.cluster.store.json.value_type  # noqa: F401 - importing it declares the type
+import starling.cluster.store.bloom.value_type
+import starling.cluster.store.json.value_type
+import starling.cluster.store.suggestions.value_type  # noqa: F401 - importing these declares the types
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List

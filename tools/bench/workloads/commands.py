@@ -43,6 +43,7 @@ def _script(row_id: str, script: str, args: str, data: Dataset, undo: str = "") 
     return Case(row_id, f"{command} {sha(script)} 1 {args}", undo, data=data, setup=setup)
 
 
+_SUGGEST, _DROP = "FT.SUGADD $tmp suggestion $n", "DEL $tmp"
 _OTHERS = [
     Case("eval", f"EVAL {_GET} 1 $key", data=SMALL),
     Case("eval_ro", f"EVAL_RO {_GET} 1 $key", data=SMALL),
@@ -52,6 +53,10 @@ _OTHERS = [
     Case("fcall_ro", "FCALL_RO get 1 $key", data=SMALL, setup=_FUNCTIONS),
     Case("exec", "MULTI; INCR $key; EXPIRE $key $ttl; EXEC", "SET $key $value", data=COUNTERS),
     Case("watch", "WATCH $key; UNWATCH", data=SMALL),
+    Case("ft.sugadd", _SUGGEST, _DROP, data=SMALL),
+    Case("ft.sugget", "FT.SUGGET $tmp sug", _DROP, _SUGGEST, SMALL),
+    Case("ft.suglen", "FT.SUGLEN $tmp", _DROP, _SUGGEST, SMALL),
+    Case("ft.sugdel", "FT.SUGDEL $tmp suggestion", _DROP, _SUGGEST, SMALL),
     Case("publish:unheard", "PUBLISH $key $new", data=SMALL, misses=True),
     Case("publish:pattern", "PUBLISH news.$n $new", data=SMALL, listener="PSUBSCRIBE news.*"),
     *on(

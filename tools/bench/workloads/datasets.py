@@ -21,7 +21,7 @@ _ELEMENTS_PER_REQUEST = 250
 _TEXT_BYTES = 1 << 18
 _PREFIXES = (b"u", b"user", b"session", b"cache:page", b"app:prod:account:profile")
 _ADD = {"hash": b"HSET", "list": b"RPUSH", "set": b"SADD", "zset": b"ZADD", "lex": b"ZADD"}
-_ADD |= {"geo": b"GEOADD", "hll": b"PFADD"}
+_ADD |= {"geo": b"GEOADD", "hll": b"PFADD", "bloom": b"BF.MADD"}
 
 
 def scramble(number: int) -> int:
@@ -43,7 +43,7 @@ class Dataset:
     """A number of keys of one type, each with `size` elements."""
 
     kind: str
-    """string, hash, list, set, zset, lex (a sorted set with equal scores), geo, hll, stream or json."""
+    """string, hash, list, set, zset, lex (a zset with equal scores), geo, hll, stream, json or bloom."""
     keys: int
     size: int = 1
     value_bytes: tuple[int, int] = (4, 40)
@@ -133,6 +133,8 @@ class Dataset:
                 yield (b"JSON.NUMINCRBY", self.key(number, sibling), b"$.items[*].stock", 0)
 
     def _collection(self, key: bytes, first: int) -> Iterator[Request]:
+        if self.kind == "bloom":
+            yield (b"BF.RESERVE", key, b"0.01", 2 * self.size)
         for start in range(first, first + self.size, _ELEMENTS_PER_REQUEST):
             numbers = range(start, min(start + _ELEMENTS_PER_REQUEST, first + self.size))
             columns = [list(map(self.member, numbers))]

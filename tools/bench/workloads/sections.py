@@ -15,6 +15,7 @@ from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.documents import document_ids, run_documents
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
+from starling.tools.bench.workloads.filters import filter_ids, run_filters
 from starling.tools.bench.workloads.flatness import flatness_ids, growth_ids, run_flatness, run_growth
 from starling.tools.bench.workloads.instructions import instruction_ids, run_instructions
 from starling.tools.bench.workloads.large import large_ids, run_large
@@ -43,6 +44,7 @@ WORKLOADS = {
     "empty": Section("An empty node", run_empty, math.inf),
     # These run only if they are named. They need a Redis with modules, several gigabytes, or Valgrind.
     "json": Section("JSON documents", run_documents, math.inf, is_optional=True),
+    "bloom": Section("Bloom filters", run_filters, math.inf, is_optional=True),
     "search": Section("Search", run_search, math.inf, is_optional=True),
     "sharded-search": Section("Search across shards", run_sharded_search, math.inf, is_optional=True),
     "flat": Section(
@@ -61,4 +63,5 @@ def row_ids() -> dict[str, list[str]]:
     found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
     found |= {"json": document_ids(), "search": search_ids(), "sharded-search": sharded_search_ids()}
+    found["bloom"] = filter_ids()
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

@@ -22,6 +22,7 @@ from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import batches_of, prepared
 from starling.tools.bench.workloads.documents import CASES as DOCUMENTS
+from starling.tools.bench.workloads.filters import CASES as FILTERS
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
@@ -44,7 +45,8 @@ WITHOUT_A_ROW = {
     "sunsubscribe": "its key is a channel",
 }
 NEWER_THAN_THE_PEERS = {"lmovem", "blmovem", "sunioncard", "sdiffcard"}
-LENGTH = {b"string": "STRLEN", b"hash": "HLEN", b"list": "LLEN", b"set": "SCARD", b"zset": "ZCARD"}
+NEWER_THAN_THE_PEERS |= {"ft.sugadd", "ft.sugget", "ft.suglen", "ft.sugdel"}  # The peers have no modules.
+LENGTH = {b"hash": "HLEN", b"list": "LLEN", b"set": "SCARD", b"zset": "ZCARD"}
 LENGTH[b"stream"] = "XLEN"
 
 
@@ -57,12 +59,12 @@ def spec_of(case: Case) -> CommandSpec:
 def test_every_data_command_has_a_row() -> None:
     specs = [each for spec in SPECS.values() for each in (spec, *spec.subcommands.values()) if each.handler]
     data = {spec.name for spec in specs if spec.group in KEY_GROUPS or spec.key_specs}
-    missing = data - {spec_of(case).name for case in (*COMMANDS, *DOCUMENTS)}
+    missing = data - {spec_of(case).name for case in (*COMMANDS, *DOCUMENTS, *FILTERS)}
     assert {name for name in missing if not name.endswith("|help")} == set(WITHOUT_A_ROW)
 
 
 def test_rows_send_the_command_that_they_are_named_after() -> None:
-    for case in (*COMMANDS, *DOCUMENTS):
+    for case in (*COMMANDS, *DOCUMENTS, *FILTERS):
         name = spec_of(case).name.upper().replace("|", " ")
         assert any(f"{each.strip()} ".startswith(f"{name} ") for each in case.request.split(";")), case.id
 
@@ -120,7 +122,7 @@ def state(target: Target, *, with_content: bool) -> object:
     if with_content:
         groups = client.call_all([("XINFO", "GROUPS", key) for key in keys if kinds[key] == b"stream"])
         return client.call("DEBUG", "DIGEST"), [(group[1], group[5]) for each in groups for group in each]
-    return kinds, client.call_all([(LENGTH[kinds[key]], key) for key in keys if kinds[key] != b"string"])
+    return kinds, client.call_all([(LENGTH[kinds[key]], key) for key in keys if kinds[key] in LENGTH])
 
 
 def problem(case: Case, target: Target) -> str:
@@ -165,8 +167,9 @@ def test_every_row_works_and_leaves_the_data_steady(node: Target) -> None:
         assert problems(next(started)[0], standalone=True) == {}
 
 
-def test_every_json_row_works_and_leaves_the_data_steady(node: Target) -> None:
-    assert {case.id: text for case in DOCUMENTS if (text := problem(shrunk(case), node))} == {}
+def test_every_module_row_works_and_leaves_the_data_steady(node: Target) -> None:
+    cases = *DOCUMENTS, *FILTERS
+    assert {case.id: text for case in cases if (text := problem(shrunk(case), node))} == {}
 
 
 def test_every_flat_form_is_accepted(node: Target) -> None:

@@ -1,0 +1,1 @@
+"""The BF commands, with the replies and errors of RedisBloom 2.8."""

@@ -1,0 +1,50 @@
+"""What the BF commands share: their declaration, and the lookup and creation of a filter."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from starling.cluster.commands.allocations import check_allocation
+from starling.cluster.server.context import Context
+from starling.cluster.server.features import use_feature
+from starling.cluster.spec.command import command
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.bloom.layout import Blueprint, allocate
+from starling.cluster.store.bloom.value_type import BloomFilter
+from starling.protocol.gossip.capabilities import Capability
+
+NO_MEMORY = "ERR Insufficient memory to create filter"
+NOT_FOUND = "ERR not found"
+PER_ITEM = "O(k) for each item and sub-filter, where k is the number of hashes."
+
+_BLOOM = Capability.BLOOM.value
+
+reading = partial(command, group="bloom", since="8.0.0", flags="READONLY FAST", keys="RO ACCESS")
+writing = partial(command, group="bloom", since="8.0.0", flags="WRITE DENYOOM", keys="RW ACCESS UPDATE")
+
+
+def existing(ctx: Context, key: bytes) -> BloomFilter:
+    bloom = ctx.db.typed(key, BloomFilter)
+    if bloom is None:
+        raise CommandError(NOT_FOUND)
+    return bloom
+
+
+def for_write(ctx: Context, key: bytes) -> BloomFilter | None:
+    """Returns the filter at a key, or None if the key is missing. Every write must call it first."""
+    use_feature(ctx, _BLOOM)
+    return ctx.db.typed_for_write(key, BloomFilter)
+
+
+def store_empty(ctx: Context, key: bytes, plan: Blueprint) -> BloomFilter:
+    check_allocation(ctx, 0, plan[0])
+    try:
+        bloom = BloomFilter(allocate(plan))
+    except (MemoryError, OverflowError):
+        raise CommandError(NO_MEMORY) from None
+    ctx.db.put(key, bloom)
+    return bloom
+
+
+def wrong_arity(ctx: Context) -> CommandError:
+    return CommandError(b"ERR wrong number of arguments for '%b' command" % ctx.argv[0].lower())

@@ -1,0 +1,68 @@
+"""BF.SCANDUMP and BF.LOADCHUNK, which copy a filter in chunks.
+
+The first chunk has the headers. The iterator that goes with another is 1 plus the offset of its end.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.commands.bloom.access import (
+    NOT_FOUND,
+    existing,
+    for_write,
+    reading,
+    store_empty,
+    writing,
+)
+from starling.cluster.commands.tokens import int64
+from starling.cluster.server.context import Context
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.bloom.membership import locate
+from starling.cluster.store.bloom.value_type import parse_headers
+from starling.protocol.resp.types import OK, Reply
+
+_CHUNK_BYTES = 16 << 20
+_BAD_DATA = "ERR received bad data"
+_COMPLEXITY = "O(N) where N is the size of the chunk."
+
+
+@reading("BF.SCANDUMP", "key iterator:integer", complexity=_COMPLEXITY)
+def bf_scandump(ctx: Context, key: bytes, text: bytes) -> Reply:
+    """Returns the next chunk of a Bloom filter for BF.LOADCHUNK, with its iterator."""
+    return _scan(ctx, key, text)
+
+
+@writing("BF.LOADCHUNK", "key iterator:integer data", complexity=_COMPLEXITY)
+def bf_loadchunk(ctx: Context, key: bytes, text: bytes, chunk: bytes) -> Reply:
+    """Restores a chunk of a Bloom filter that BF.SCANDUMP has returned."""
+    return _load(ctx, key, text, chunk)
+
+
+def _scan(ctx: Context, key: bytes, text: bytes) -> Reply:
+    bloom = existing(ctx, key)
+    iterator = int64(text, "Second argument must be numeric")
+    if not iterator:
+        return [1, bloom.headers()]
+    chunk = bloom.chunk(iterator - 1, _CHUNK_BYTES) if iterator > 0 else b""
+    return [iterator + len(chunk) if chunk else 0, chunk]
+
+
+def _load(ctx: Context, key: bytes, text: bytes, chunk: bytes) -> Reply:
+    iterator = int64(text, "ERR Second argument must be numeric")
+    bloom = for_write(ctx, key)
+    if bloom is None:
+        if iterator != 1:
+            raise CommandError(NOT_FOUND)
+        if (plan := parse_headers(chunk)) is None:
+            raise CommandError(_BAD_DATA)
+        store_empty(ctx, key, plan)
+    else:
+        if iterator < max(len(chunk), 1):
+            raise CommandError(_BAD_DATA)
+        start, end = locate(bloom.root, iterator - 1 - len(chunk))
+        if not end:
+            raise CommandError("ERR invalid offset - no link found")
+        if start + len(chunk) > end:
+            raise CommandError("ERR invalid chunk - Too big for current filter")
+        bloom.root[start : start + len(chunk)] = chunk
+    ctx.changed(key, b"bf.loadchunk")
+    return OK

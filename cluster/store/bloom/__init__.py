@@ -1,0 +1,1 @@
+"""Bloom filters, with the hashes and formats of RedisBloom."""

@@ -1,0 +1,1 @@
+"""The suggestion dictionaries of FT.SUGADD and FT.SUGGET."""
