@@ -1,11 +1,13 @@
 """Tests that JSON documents never reach a node of release 1.2, which cannot hold them."""
 
+import json
 import shutil
 import subprocess
 
 import pytest
 
 from starling.protocol.keyslot import key_slot
+from starling.tools.up.local import HOST
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster
 from tests.e2e.unsharded import UnshardedCluster
@@ -109,6 +111,12 @@ def owner_first(cluster):
     return sorted(cluster.ports, key=lambda port: key_slot(b"a") not in cluster.myself(port).slots)
 
 
+def blamed(cluster, port):
+    """Returns the texts of the status's findings about older releases."""
+    found = json.loads(cluster.starling("status", f"{HOST}:{port}", "--json"))["findings"]
+    return [each["text"] for each in found if each["code"] == "older-release"]
+
+
 def sharded(folder, **options):
     shape = {"cluster-replicas": "0", "cluster-require-full-coverage": "no", "shutdown-on-sigterm": "default"}
     return SeededCluster(folder, 3, **options | shape)
@@ -129,10 +137,15 @@ def test_json_writes_wait_for_the_last_member_and_then_for_none(tmp_path, by_tls
         for _ in ("the nodes.conf of 1.2", "that of this release"):
             restart(cluster, owner)
             assert f":{last} (" in write(cluster, (owner, other))
+        expected = [f"JSON writes and new search indexes are refused until {HOST}:{last} is upgraded"]
+        assert blamed(cluster, owner) == expected
         restart(cluster, last, old)
         until("its answer", lambda: "runs an older release" in write(cluster, (owner, other)))
+        assert "older-release" in cluster.starling("status", f"{HOST}:{owner}", "--wait", "--timeout", "60")
+        assert blamed(cluster, last) == expected
         restart(cluster, last)
         until("the write", lambda: REFUSED not in write(cluster, cluster.ports))
+        until("the finding to end", lambda: not blamed(cluster, owner))
         owner, other, last = owner_first(cluster)
         cluster.kill(last)
         restart(cluster, owner)

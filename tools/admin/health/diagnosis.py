@@ -9,6 +9,7 @@ from starling.tools.admin.health import (
     links,
     nodes,
     outages,
+    releases,
     settings,
     slots,
     writes,
@@ -34,6 +35,7 @@ _RULES = (
     autopilot.find,
     settings.find,
     indexes.find,
+    releases.find,
 )
 
 

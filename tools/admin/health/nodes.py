@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from starling.tools.admin.autopilot.status import MemberStatus
 from starling.tools.admin.health.findings import Finding, Kind, Remedy, Severity
+from starling.tools.admin.health.releases import OLDER_RELEASE
 from starling.tools.admin.health.reports import ClusterReport, NodeReport
 from starling.tools.admin.health.sick_remedies import disk_remedies, disk_repair, on_node, script_remedies
 from starling.tools.admin.nodes.sickness import ENDED_BY
@@ -80,7 +81,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
     if report.status.state == "founding":
         return []
-    causes = (each for each in others if each.kind not in (PERSISTENCE_FAILING, CERTIFICATE_REFUSED))
+    unrelated = PERSISTENCE_FAILING, CERTIFICATE_REFUSED, OLDER_RELEASE
+    causes = (each for each in others if each.kind not in unrelated)
     named = {node_id for each in causes for node_id in each.nodes}
     return [
         NOT_READY.found([member], f"{member.name} is not ready: {reason}")

@@ -2,27 +2,10 @@
 
 import pytest
 
-from starling.tools.admin.health.diagnosis import diagnose
-from starling.tools.admin.health.reports import ClusterReport, NodeReport, status_from_view
-from starling.tools.admin.nodes.topology import parse_nodes
-from starling.tools.admin.settings.state import DIRECTIVE, NodeSettings
+from tests.tools.admin.health.reported import codes
 
-LINES = (
-    f"{'a' * 40} 10.0.0.1:7000@17000 {{}}master - 0 0 1 connected 0-16383",
-    f"{'b' * 40} 10.0.0.2:7000@17000 {{}}slave {'a' * 40} 0 0 1 connected",
-)
 SAVES = {"save": "3600 1", "stop-writes-on-bgsave-error": "yes"}
 SAVE_FAILED = {"rdb_last_bgsave_status": "err"}
-
-
-def codes(primary, replica, directives):
-    nodes = {}
-    for index, fields in enumerate([primary, replica]):
-        text = f"{LINES[index].format('myself,')}\n{LINES[1 - index].format('')}\n"
-        view = parse_nodes(text, (f"10.0.0.{index + 1}", 7000))
-        settings = NodeSettings(view[0].id, values={DIRECTIVE: directives})
-        nodes[view[0].id] = NodeReport(fields, view, settings=settings)
-    return [each.kind.code for each in diagnose(ClusterReport(status_from_view(view), nodes, {}))]
 
 
 @pytest.mark.parametrize(
