@@ -107,7 +107,7 @@ class ScriptCalls:
         self._load_began_ns = 0
         self._began_ns = server.clock.stopwatch_ns()
         self._calls_left = CALLS_PER_YIELD_CHECK
-        self._scripting = server.scripting = Scripting(self)
+        self._scripting = server.scripting = Scripting(self, server.options)
         # As in Redis, scripts use a separate fake client, so their SELECT does not affect the caller.
         self._session = Session(0, SCRIPT_ADDRESS, "", lambda _: None, lambda: None, 0)
         self._context = self._session.context = Context(server, self._session)

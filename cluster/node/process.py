@@ -35,7 +35,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.server import ServerNode
 from starling.cluster.server.host import Startup
 from starling.cluster.spec.options import ServerOptions
-from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
+from starling.cluster.spec.version import REDIS_VERSION, REDIS_VERSIONS, STARLING_VERSION
 from starling.hot_path import is_outdated
 
 _USAGE = """\
@@ -111,7 +111,7 @@ def main(argv: list[str]) -> int:
         sys.stderr.write(f"Can't open the log file: {error.strerror}\n")
         return 1
     log = _open_log(options, partial(_write_log, world, log_path))
-    _greet(log, has_config=bool(argv), warnings=warnings)
+    _greet(log, REDIS_VERSIONS[options.reported_redis_version], has_config=bool(argv), warnings=warnings)
     service = OsService(world, options, log, supervisor=supervisor, config_path=config_path)
     try:
         service.begin()
@@ -177,12 +177,10 @@ def _write_log(world: OsWorld, path: str, line: str) -> None:
     world.log(line)
 
 
-def _greet(log: Log, *, has_config: bool, warnings: list[str]) -> None:
+def _greet(log: Log, version: str, *, has_config: bool, warnings: list[str]) -> None:
     log("warning", "oO0OoO0OoO0Oo Starling is starting oO0OoO0OoO0Oo")
-    log(
-        "warning",
-        f"Redis version={REDIS_VERSION}, bits=64, commit=00000000, modified=0, pid={log.pid}, just started",
-    )
+    build = "bits=64, commit=00000000, modified=0"
+    log("warning", f"Redis version={version}, {build}, pid={log.pid}, just started")
     log("warning", f"Starling version={STARLING_VERSION}")
     if has_config:
         log("warning", "Configuration loaded")
@@ -263,7 +261,8 @@ def _announce(world: OsWorld, options: ServerOptions, log: Log) -> None:
     mode = "cluster" if options.cluster_enabled else "standalone"
     is_terminal = not options.logfile and not options.syslog_enabled and sys.stdout.isatty()
     if options.always_show_logo or is_terminal:
-        world.log(_BANNER % (REDIS_VERSION, 64, mode, options.client_port(), world.pid))
+        version = REDIS_VERSIONS[options.reported_redis_version]
+        world.log(_BANNER % (version, 64, mode, options.client_port(), world.pid))
     else:
         log("notice", f"Running mode={mode}, port={options.client_port()}.")
 

@@ -26,7 +26,6 @@ from starling.cluster.scripting.values import (
     c_text,
     number_text,
 )
-from starling.cluster.spec.version import REDIS_VERSION, REDIS_VERSION_NUMBER
 from starling.protocol.resp.types import ErrorReply, Reply
 from starling.protocol.values import value
 
@@ -125,7 +124,7 @@ class Runtime:
         self.bridge.attach(entries, self._to_reply)
         self._adopt, self._load_library = entries[b"adopt"], entries[b"load_library"]
         self._numbered, self._numbers = entries[b"numbered"], count(1)
-        self._collect = entries[b"collectgarbage"]
+        self._collect, self._redis_tables = entries[b"collectgarbage"], entries[b"redis_tables"]
         self._results = Results(
             entries[b"inspect_value"], entries[b"table_slice"], calls.yield_to_loop, calls.count_error
         )
@@ -134,6 +133,12 @@ class Runtime:
         collection is due.
         """
         self._cycles_due = 0
+
+    def report_version(self, version: str) -> None:
+        """Sets redis.REDIS_VERSION, and REDIS_VERSION_NUM, which has one byte for each part."""
+        number = int.from_bytes(map(int, version.split(".")))
+        for table in self._redis_tables.values():
+            table[b"REDIS_VERSION"], table[b"REDIS_VERSION_NUM"] = version.encode(), number
 
     def _load_builtin(self, name: str, mark: bytes = b"") -> Any:
         """Compiles one of Starling's own Lua files under the chunk name "=[C]".
@@ -167,8 +172,6 @@ class Runtime:
                 b"sha1hex": lambda text: hashlib.sha1(text).hexdigest().encode(),
                 b"clock": guarded(self._calls.clock_s),
                 b"tick": guarded(self._calls.yield_to_loop),
-                b"version": REDIS_VERSION.encode(),
-                b"version_number": REDIS_VERSION_NUMBER,
             }
         )
 

@@ -20,7 +20,7 @@ cdef class Scripting:
     cdef public object calls, run_lua, libraries
     cdef public Scripts scripts
     cdef readonly dict lua_functions
-    cdef object _runtime
+    cdef object _options, _runtime
     cdef public RunningScript running
     cdef public bint is_suspended, allows_noscript
 

@@ -8,6 +8,8 @@ from starling.cluster.scripting.libraries import Libraries
 from starling.cluster.scripting.runtime import Calls, Runtime, Script
 from starling.cluster.scripting.scripts import Scripts
 from starling.cluster.scripting.shebang import ShebangError, script_flags
+from starling.cluster.spec.options import ServerOptions
+from starling.cluster.spec.version import REDIS_VERSIONS
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
@@ -73,8 +75,9 @@ class Scripting:
     `allows_noscript` is set by DEBUG SET-DISABLE-DENY-SCRIPTS.
     """
 
-    def __init__(self, calls: ScriptRunner) -> None:
+    def __init__(self, calls: ScriptRunner, options: ServerOptions) -> None:
         self.calls = calls
+        self._options = options
         self.run_lua = calls.run_lua  # bound once, not per request
         self._runtime: Runtime | None = None
         self.scripts = Scripts(self.runtime)
@@ -160,7 +163,12 @@ class Scripting:
         """Returns the Lua runtime, creating it on first use."""
         if self._runtime is None:
             self._runtime = Runtime(self.calls)
+            self.options_changed()
         return self._runtime
+
+    def options_changed(self) -> None:
+        if self._runtime is not None:
+            self._runtime.report_version(REDIS_VERSIONS[self._options.reported_redis_version])
 
 
 def busy_error(running: RunningScript) -> bytes:

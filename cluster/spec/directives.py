@@ -67,6 +67,8 @@ STARLING_ONLY = frozenset(
         "masterauth-file",
         "metrics-port",
         "rdb-format",
+        "recovery-max-lag",
+        "reported-redis-version",
         "requirepass-file",
         "sentinel-announce-port",
         "sentinel-announce-tls-port",
@@ -235,6 +237,9 @@ class Directives:
     """Accept only local clients while the default user has no password."""
     maxclients = Integer(10000, 1, 2**32 - 1, shared_range=(10, 2**32 - 1))
     """Maximum number of connected clients."""
+    reported_redis_version = Choice("8.4", "8.4 7.4")
+    """The Redis version in `INFO`, `HELLO` and Lua, by which clients choose their commands. It changes no
+    other reply, and neither files nor replication."""
     socket_mark_id = Integer(0, 0, 2**32 - 1, immutable=True)
     """The firewall mark (SO_MARK) of the listening sockets, on Linux. It needs CAP_NET_ADMIN."""
     enable_protected_configs = Choice("no", "no yes local", immutable=True)

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 STARLING_VERSION = "1.3.0"
 """`make docs` copies it to pyproject.toml, the Dockerfile and the Helm chart."""
-REDIS_VERSION = "7.4.7"
-REDIS_VERSION_NUMBER = 0x00070407
-"""REDIS_VERSION as scripts see it in redis.REDIS_VERSION_NUM, with one byte for each part."""
+REDIS_VERSIONS = {"8.4": "8.4.0", "7.4": "7.4.7"}
+"""The full version for each value of the directive reported-redis-version."""
+REDIS_VERSION = REDIS_VERSIONS["8.4"]
+"""The default, which is also shown where no configuration has been loaded."""
+RDB_REDIS_VERSION = "7.4.7"
+"""The redis-ver field of our RDB files. Nodes recognize each other's files by it (replication/formats.py)."""

@@ -13,7 +13,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.modules import MODULE_LIST
-from starling.cluster.spec.version import REDIS_VERSION
+from starling.cluster.spec.version import REDIS_VERSIONS
 from starling.protocol.resp.types import OK, PONG, Reply, Status
 
 _SUBSCRIBED: Final = Kind.PUBSUB
@@ -126,7 +126,7 @@ def greet(ctx: Context, args: tuple[bytes, ...], *, needs_login: bool) -> dict[b
     zone = ctx.server.options.availability_zone
     return {
         b"server": b"redis",
-        b"version": REDIS_VERSION.encode(),
+        b"version": REDIS_VERSIONS[ctx.server.options.reported_redis_version].encode(),
         b"proto": session.protocol,
         b"id": session.id,
         b"mode": b"cluster" if ctx.shows_cluster() else b"standalone",

@@ -9,7 +9,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.info_text import InfoText
 from starling.cluster.spec.command import SENTINEL_COMMANDS
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
+from starling.cluster.spec.version import REDIS_VERSIONS, STARLING_VERSION
 from starling.protocol.resp.types import Reply
 
 
@@ -59,7 +59,7 @@ def info(ctx: Context, *sections: bytes) -> Reply:
 def _server(ctx: Context) -> dict[str, object]:
     up_s = max(0, ctx.clock.monotonic_ms() - ctx.server.started_ms) // 1000
     return {
-        "redis_version": REDIS_VERSION,
+        "redis_version": REDIS_VERSIONS[ctx.server.options.reported_redis_version],
         "redis_mode": "sentinel",
         "starling_version": STARLING_VERSION,
         "run_id": ctx.server.host.run_id,

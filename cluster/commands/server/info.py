@@ -19,7 +19,7 @@ from starling.cluster.server.overhead import Overhead
 from starling.cluster.spec.command import command
 from starling.cluster.spec.modules import MODULES
 from starling.cluster.spec.options import ServerOptions
-from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
+from starling.cluster.spec.version import REDIS_VERSIONS, STARLING_VERSION
 from starling.hot_path import FORM
 from starling.protocol.resp.types import Reply, Verbatim
 
@@ -44,7 +44,7 @@ def _server(ctx: Context, out: InfoText) -> None:
     server, host = ctx.server, ctx.server.host
     hosted, now_ms = host.info_fields("server"), ctx.clock.monotonic_ms()
     up_s = max(0, now_ms - server.started_ms) // 1000
-    out.add("redis_version", REDIS_VERSION)
+    out.add("redis_version", REDIS_VERSIONS[server.options.reported_redis_version])
     out.add("redis_git_sha1", "00000000")
     out.add("redis_git_dirty", 0)
     out.add("redis_build_id", "0")

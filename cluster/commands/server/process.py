@@ -9,7 +9,7 @@ from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
-from starling.cluster.spec.version import REDIS_VERSION
+from starling.cluster.spec.version import REDIS_VERSIONS
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply, Reply, Status, Verbatim
 
 _SHUTDOWN_FAILED = "ERR Errors trying to SHUTDOWN. Check logs."
@@ -149,8 +149,9 @@ def lastsave(ctx: Context) -> Reply:
 
 
 @command("LOLWUT", "[VERSION version:integer]", group="server", since="5.0.0", flags="READONLY FAST")
-def lolwut(_ctx: Context, *args: bytes) -> Reply:
+def lolwut(ctx: Context, *args: bytes) -> Reply:
     """Draws a flock of starlings and shows the version."""
     if len(args) > 1 and args[0].upper() == b"VERSION":
         integer(args[1])
-    return Verbatim(LOLWUT_ART.strip("\n").encode() + f"\n\nRedis ver. {REDIS_VERSION}\n".encode())
+    version = REDIS_VERSIONS[ctx.server.options.reported_redis_version]
+    return Verbatim(LOLWUT_ART.strip("\n").encode() + f"\n\nRedis ver. {version}\n".encode())

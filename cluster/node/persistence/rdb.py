@@ -15,7 +15,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.replication.primary import DATA, FUNCTIONS, RDB_PARTS
 from starling.cluster.server.server import Server
-from starling.cluster.spec.version import REDIS_VERSION
+from starling.cluster.spec.version import RDB_REDIS_VERSION
 from starling.cluster.store import dump
 from starling.protocol import search_definitions
 from starling.protocol.aof_trailers import SEED_FIELD
@@ -242,7 +242,7 @@ class RdbPersistence:
         `aof_seed`, the initial value of the AOF's checksum.
         """
         options, now_ms, unix_s = self._options, self._world.now_ms(), self._world.unix_ms() // 1000
-        aux = {b"redis-ver": REDIS_VERSION.encode(), b"redis-bits": b"64", b"ctime": b"%d" % unix_s}
+        aux = {b"redis-ver": RDB_REDIS_VERSION.encode(), b"redis-bits": b"64", b"ctime": b"%d" % unix_s}
         aux[b"used-mem"] = b"%d" % self._server.memory.used_bytes()
         needed = max([each.index + 1 for each in self._server.databases if len(each)], default=1)
         if needed > 1 and self._server.core is not None:

@@ -274,7 +274,6 @@ local function raised(reason, ...)
 end
 
 local REDIS = {
-  REDIS_VERSION = host.version, REDIS_VERSION_NUM = host.version_number,
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 }
@@ -470,7 +469,7 @@ end
 local script_redis, function_redis, library_redis = {}, {}, {}
 for name, value in next, REDIS do
   script_redis[name], function_redis[name] = value, value
-  if find(name, '^LOG_') or find(name, '^REDIS_') or name == 'log' then library_redis[name] = value end
+  if find(name, '^LOG_') or name == 'log' then library_redis[name] = value end
 end
 function script_redis.replicate_commands() return true end
 function script_redis.breakpoint() return false end
@@ -633,5 +632,6 @@ for name in next, real do real[name] = nil end
 return {
   adopt = adopt, collectgarbage = collectgarbage, inspect_value = inspect_value, load_library = load_library,
   numbered = numbered, outcome = outcome, run = run, run_and_inspect = run_and_inspect,
-  table_slice = table_slice, take_outcome = take_outcome,
+  redis_tables = {script_redis, function_redis, library_redis}, table_slice = table_slice,
+  take_outcome = take_outcome,
 }

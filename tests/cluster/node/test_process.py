@@ -300,7 +300,7 @@ def test_garbage_collections_free_young_cycles_and_scan_no_old_objects(third_thr
 def test_version_and_help_flags_print_and_exit(capsys: pytest.CaptureFixture[str]) -> None:
     for flag in ("--version", "-v"):
         assert main([flag]) == 0
-        assert capsys.readouterr().out.startswith("Redis server v=7.4.7 ")
+        assert capsys.readouterr().out.startswith("Redis server v=8.4.0 ")
     for flag in ("--help", "-h"):
         assert main([flag]) == 1
         assert capsys.readouterr().err.startswith("Usage: ")

@@ -72,4 +72,4 @@ def test_second_interrupt_is_ignored_during_cleanup(number: signal.Signals) -> N
 
 def test_machine_description_is_one_line() -> None:
     text = machine([REDIS_STAND_IN])
-    assert "\n" not in text and "redis-server 7." in text
+    assert "\n" not in text and "redis-server 8." in text
