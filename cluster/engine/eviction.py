@@ -178,7 +178,7 @@ class Eviction:
         server = self._server
         server.memory.recount()  # The estimate also counts writes that replace data.
         over = server.memory.limited_bytes() - server.options.maxmemory
-        if server.primary_side.replicas:
+        if server.primary_side.links:
             over -= PARTIAL_BLOCKS_BYTES
             if not between_requests and over <= IN_FLIGHT_BYTES:
                 return min(over, 0)

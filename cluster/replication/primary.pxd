@@ -21,5 +21,6 @@ cdef class Replica:
     cdef public object unsent_bytes
     cdef public bint is_leaving
     cdef public unsigned long long lacking
+    cdef public str archive_id
 
     cpdef bint knows_epoch(self, object epoch) except -1

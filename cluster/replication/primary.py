@@ -45,6 +45,7 @@ class Replica:
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     - `is_leaving` is true once it has announced its shutdown.
     - `lacking` has the DATA_FEATURES that it lacks because it is a node of an older release.
+    - `archive_id` is set if this is the connection of `starling archive`.
     """
 
     session_id: int
@@ -76,6 +77,7 @@ class Replica:
     unsent_bytes: Callable[[], int] = _nothing_unsent
     is_leaving: bool = False
     lacking: int = 0
+    archive_id: str = ""
 
     @property
     def name(self) -> tuple[str, int]:
@@ -114,6 +116,8 @@ class Replica:
     @property
     def address(self) -> str:
         """The replica's address as it appears in log lines."""
+        if self.archive_id:
+            return f"{self.host} (archiver)"
         return f"{self.announced_host or self.host}:{self.port or '<unknown-replica-port>'}"
 
     def lag_s(self, now_ms: int) -> int:

@@ -8,7 +8,7 @@ from starling.cluster.replication.replication cimport Replication
 @cython.final
 cdef class PrimarySide:
     cdef Replication _replication
-    cdef public list replicas, waiters
+    cdef public list links, replicas, waiters
     cdef dict __dict__
 
     @cython.locals(each=Replica, backlog=Backlog, needed=cython.longlong)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
+from starling.cluster.replication.archive_report import ArchiveReport
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
@@ -41,13 +42,19 @@ class PrimarySide:
 
     def __init__(self, replication: Replication, options: ServerOptions) -> None:
         self._replication, self._options = replication, options
+        self.links: list[Replica] = []
+        """Every connection that gets the stream or a snapshot."""
         self.replicas: list[Replica] = []
+        """Those that count as replicas: all but archivers and clients that only fetch a snapshot."""
+        self.is_archive_only = False
+        """Whether the backlog would not exist without archivers, so that Pub/Sub messages stay out of it."""
+        self.archive = ArchiveReport(options)
         self.waiters: list[AckWaiter] = []
         self.failover_state = NO_FAILOVER
         """The progress of a FAILOVER command (master_failover_state)."""
         self.migration_buffers: set[Callable[[], int]] = set()
         """For each slot migration, a function that returns the bytes waiting to be sent or applied."""
-        self._pinged_ms = 0
+        self._pinged_ms = self._linked_ms = 0
         self._unused_since_ms: int | None = None
         """Since when this node has been a primary with a backlog and no replica."""
         self.reset_statistics()
@@ -58,9 +65,19 @@ class PrimarySide:
 
     def attach(self, replica: Replica, now_ms: int) -> None:
         """Registers a newly connected replica, and creates the replication backlog if there is none."""
+        if self._replication.backlog is None:
+            self.is_archive_only = bool(replica.archive_id)
         self._replication.create_backlog()
-        replica.ack_ms, self._unused_since_ms = now_ms, None
-        self.replicas.append(replica)
+        replica.ack_ms = now_ms
+        self.links.append(replica)
+        if not (replica.archive_id or replica.rdb_only):
+            self.is_archive_only, self._unused_since_ms = False, None
+            self.replicas.append(replica)
+
+    def detach(self, replica: Replica) -> None:
+        self.links.remove(replica)
+        if replica in self.replicas:
+            self.replicas.remove(replica)
 
     def streams_for_redis_8_8(self) -> bool:
         """Whether to propagate XNACK and idempotency records as Redis 8.8 does."""
@@ -106,7 +123,7 @@ class PrimarySide:
         """Drops backlog data that exceeds `repl-backlog-size` and has been sent to every replica."""
         if (backlog := self._replication.backlog) is not None:
             needed = backlog.next_offset
-            for each in self.replicas:
+            for each in self.links:
                 needed = min(needed, each.next_offset or needed)
             backlog.trim(needed)
 
@@ -119,7 +136,7 @@ class PrimarySide:
         surplus = max(0, self._replication.stream_bytes() - self._options.repl_backlog_size)
         for buffered_bytes in self.migration_buffers:
             surplus += buffered_bytes()
-        return surplus + max([0] + [each.unsent_bytes() for each in self.replicas])
+        return surplus + max([0] + [each.unsent_bytes() for each in self.links])
 
     def tick(self, now_ms: int) -> None:
         """Pings replicas, trims or frees the backlog, and completes WAITs. Called at least once a second."""
@@ -128,14 +145,18 @@ class PrimarySide:
         # As in Redis, the ping period runs from startup, whether or not a replica is connected.
         if now_ms - self._pinged_ms >= options.repl_ping_replica_period * 1000 and not ours.offset_frozen:
             self._pinged_ms = now_ms
-            if self.replicas:
+            if self.links:
                 ours.feed_control([b"PING"])
+        if self.links:
+            self._linked_ms = now_ms
         if self.replicas or not ours.feeds_anyone():
-            self._unused_since_ms = None
+            self.is_archive_only, self._unused_since_ms = False, None
         elif self._unused_since_ms is None:
             self._unused_since_ms = now_ms
         elif 0 < options.repl_backlog_ttl * 1000 < now_ms - self._unused_since_ms:
-            ours.free_backlog()
+            self.is_archive_only = True
+            if not self.links and now_ms - self._linked_ms > options.repl_backlog_ttl * 1000:
+                ours.free_backlog()
         if ours.backlog is not None:
             ours.backlog.size_bytes = options.repl_backlog_size
             self.trim_backlog()
@@ -153,7 +174,7 @@ class PrimarySide:
         common = self._common_offset(replica.offer, requested_id, requested_offset, aof.idle_start())
         if common >= 0:
             requested_id, requested_offset = ours.id, common + 1
-        reason = self._full_sync_reason(replica, requested_id, requested_offset, aof)
+        reason = self.full_sync_reason(replica, requested_id, requested_offset, aof)
         if reason:
             self.full_syncs += 1
             self.partial_refusals += not requested_id.startswith("?")
@@ -200,9 +221,10 @@ class PrimarySide:
         has_tail = requested_id.lower() == ours.id2 and requested_offset > ours.offset2
         return ours.offset2 - 1 if has_tail and replica.node_id else -1
 
-    def _full_sync_reason(
+    def full_sync_reason(
         self, replica: Replica, requested_id: str, requested_offset: int, aof: StoredStream
     ) -> str:
+        """Says why a PSYNC cannot continue the stream, or returns "" if it can."""
         ours = self._replication
         if requested_id == "?":
             return f"Full resync requested by replica {replica.address}"

@@ -676,7 +676,7 @@ class PrimaryLink:
             self._batch = Apply([], []) if self._spare is None else self._spare
             self._spare, self._batch_bytes = None, 0
         for piece in join_small(self._raw) if len(self._raw) > 2 else self._raw:
-            replication.feed_verbatim(piece, has_replicas=bool(self._primary_side.replicas))
+            replication.feed_verbatim(piece, has_replicas=bool(self._primary_side.links))
         drop_all(self._raw)
         self._raw_bytes = 0
 

@@ -43,7 +43,7 @@ class Overhead:
 
 def _client_bytes(server: Server) -> int:
     if len(server.sessions) > MEASURED_CLIENTS_MAX:
-        clients = len(server.sessions) - len(server.primary_side.replicas)
+        clients = len(server.sessions) - len(server.primary_side.links)
         return clients * SESSION_BYTES + server.statistics.client_excess_bytes
     total = 0
     for session in server.sessions.values():

@@ -72,7 +72,7 @@ class Publications:
 
     def _stream(self, channel: bytes, message: bytes, sharded: bool) -> None:
         core, replication = self._core, self._replication
-        if core is None or replication.offset_frozen:
+        if core is None or replication.offset_frozen or self._primary_side.is_archive_only:
             return
         if 0 < self._options.client_output_buffer_limit["slave"][0] <= len(message):
             return  # It would disconnect every replica, and reach none.

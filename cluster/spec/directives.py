@@ -246,8 +246,8 @@ class Directives:
     """Allow CONFIG SET to change `dir` and `dbfilename`."""
     enable_debug_command = Choice("no", "no yes local", immutable=True)
     """Allow the DEBUG command. `local` means only for local clients."""
-    debug_clock_offset_ms = Integer(0, 0, CLOCK_OFFSET_MAX_MS, immutable=True)
-    """For tests: start with the clock that commands see this far ahead. It needs `enable-debug-command`."""
+    debug_clock_offset_ms = Integer(0, -CLOCK_OFFSET_MAX_MS // 10, CLOCK_OFFSET_MAX_MS, immutable=True)
+    """For tests: add this to the clock that commands see, from the start. It needs `enable-debug-command`."""
     enable_module_command = Choice("no", "no yes local", immutable=True)
     """Allow the MODULE command. Starling cannot load modules."""
 
@@ -490,6 +490,9 @@ class Directives:
     """Refuse writes unless this many replicas are within `min-replicas-max-lag`."""
     min_replicas_max_lag = Integer(10, alias="min-slaves-max-lag")
     """Maximum age in seconds of a replica's last ack for `min-replicas-to-write`."""
+    recovery_max_lag = Integer(0)
+    """Seconds by which `starling archive` may lag before `starling status` and the metrics report it. If set,
+    a missing archiver is reported too. 0 means 60 s, and only once an archiver has run."""
     replica_announce_ip = Text(alias="slave-announce-ip", shared=False)
     """The address that a replica reports to its primary."""
     replica_announce_port = Integer(0, 0, 65535, alias="slave-announce-port", shared=False)

@@ -49,6 +49,6 @@ def _publish(ctx: Context, channel: bytes, message: bytes, sharded: bool) -> int
             server.publications.nested.append((channel, message, sharded))
         if sharded and stats.is_enabled:
             stats.add(ctx.client.slot, 0, 0, receivers * command_bytes([b"smessage", channel, message]))
-    elif ctx.propagates():
+    elif ctx.propagates() and not server.primary_side.is_archive_only:
         ctx.propagate_as(ctx.argv)
     return receivers

@@ -344,6 +344,9 @@ def _replication(ctx: Context, out: InfoText) -> None:
     if server.core is not None and server.options.cluster_write_acks and server.replication.primary is None:
         out.add("write_acks", server.options.cluster_write_acks)
         out.add("write_acks_status", "noreplicas" if server.lacks_in_sync_replicas else "ok")
+    out.extend(server.primary_side.archive.info_fields(ctx.clock.monotonic_ms()))
+    if streams := sum(bool(each.archive_id) for each in server.primary_side.links):
+        out.add("archive_streams", streams)
 
 
 def _cpu(_ctx: Context, out: InfoText, usage: Usage) -> None:

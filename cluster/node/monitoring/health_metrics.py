@@ -23,6 +23,12 @@ def health_metrics(server: Server, fields: Mapping[str, object]) -> Iterator[tup
             for cause, holds in _refusals(server, fields).items()
         ],
     )
+    if "archive_status" in fields:
+        # Infinity fires the alert if no node has a report, and hides no other node's lag from min().
+        lag_s = float(str(fields.get("archive_lag_ms", "inf"))) / 1000
+        limit_s = int(str(fields["archive_max_lag_seconds"]))
+        yield "starling_archive_lag_seconds", "Age of the archive's newest restore point", [({}, lag_s)]
+        yield "starling_archive_max_lag_seconds", "The lag above which the archive is behind", [({}, limit_s)]
     if server.core is not None:
         blocked = fields.get("cluster_failover_blocked")
         yield (

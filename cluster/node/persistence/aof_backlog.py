@@ -177,9 +177,13 @@ class AofBacklog:
 
     def _is_needed(self, offset: int, synced_ms: int) -> bool:
         """Returns whether another node may still need the stream up to `offset`: it has not reached that
-        offset, or has not answered since `synced_ms`, by when it would have fsynced it.
+        offset, or has not answered since `synced_ms`, by when it would have fsynced it. An archiver may need
+        it until it has a later restore point.
         """
         core, replication = self._server.core, self._replication
+        archived_ms = self._server.primary_side.archive.point_ms
+        if archived_ms is not None and archived_ms < synced_ms:
+            return True
         if core is None:
             count = sum(
                 each.ack_offset >= offset and each.ack_ms >= synced_ms

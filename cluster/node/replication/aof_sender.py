@@ -1,6 +1,9 @@
 """Sends a replica the stream that it has missed from the AOF, until the backlog in memory can take over.
 
 Meanwhile the replica has no `next_offset`, so it keeps nothing in the backlog, however far behind it is.
+
+After every 256 kB of the AOF, the next trailer is also a checkpoint. The primary verifies and sends one
+segment between two checkpoints at a time.
 """
 
 from __future__ import annotations
@@ -48,7 +51,7 @@ class AofSender:
     def _send(self) -> None:
         host, channel = self._host, self._channel
         end_ns = host.world.stopwatch_ns() + SLICE_NS
-        while channel.replica in host.server.primary_side.replicas and not channel.is_dropped:
+        while channel.replica in host.server.primary_side.links and not channel.is_dropped:
             if host.replication.backlog is not None and host.replication.backlog.covers(self._offset + 1):
                 channel.replica.next_offset = self._offset + 1
                 self._on_caught_up()

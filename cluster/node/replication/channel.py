@@ -13,6 +13,7 @@ class ReplicaChannel:
 
     `rdb_connection` carries the snapshot. It is `connection`, unless the replica has opened an RDB channel.
     `stream_bytes` counts the bytes of the stream that were written to `connection`.
+    `stream_id` is the replication ID under which an archiver gets the stream.
     """
 
     def __init__(self, replica: Replica, connection: ClientConnection) -> None:
@@ -20,7 +21,7 @@ class ReplicaChannel:
         self.connection = self.rdb_connection = connection
         self.is_being_sent = self.is_dropped = self.awaits_rdb_channel = False
         self.unsent_bytes = self.stream_bytes = 0
-        self.progress_ms = 0
+        self.progress_ms, self.stream_id = 0, ""
 
     @property
     def has_rdb_channel(self) -> bool:

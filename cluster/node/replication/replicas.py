@@ -12,6 +12,7 @@ from functools import partial
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import older_data, older_release, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
+from starling.cluster.node.replication.archive_points import answer_point, has_data_to_archive
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
@@ -33,7 +34,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
-from starling.protocol import data_check
+from starling.protocol import archiving, data_check
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.capabilities import DATA_FEATURES
 from starling.protocol.history import OFFER_CAPABILITY, parse_offer
@@ -57,6 +58,8 @@ UNSENT_BYTES_PAUSE = 1 << 20
 """A replica is sent no more of the stream while its connection has this many unsent bytes."""
 ADDRESS_BYTES_MAX = 255
 REFUSED_REPLICAS_MAX = 64
+ARCHIVER_BYTES_MAX = 256 << 20
+"""How much of the stream may wait for an archiver if replicas have no hard output buffer limit."""
 _ONLINE, _SEND_BULK = ONLINE, SEND_BULK
 """C variables in the compiled build."""
 
@@ -103,6 +106,8 @@ class ReplicaLinks:
         self._replica_side.replicate_from(host, port, self._host.world.now_ms())
         if was_primary:
             self._host.engine.after_request(self._select_database)
+            for channel in list(self._channels.values()):
+                self._check_archiver(channel)
         self.connect((host, port))
 
     def _select_database(self) -> None:
@@ -223,8 +228,19 @@ class ReplicaLinks:
         if keeps_alive:
             self._kept_alive_ms = now_ms
         for channel in list(self._channels.values()):
-            if channel.replica in self._primary_side.replicas:
+            self._check_archiver(channel)
+            if channel.replica in self._primary_side.links:
                 self._check_replica(channel, now_ms, keeps_alive=keeps_alive)
+
+    def _check_archiver(self, channel: ReplicaChannel) -> None:
+        if not channel.stream_id or channel.is_dropped:
+            return
+        options, address = self._host.options, channel.replica.address
+        limit_bytes = options.client_output_buffer_limit["slave"][0] or ARCHIVER_BYTES_MAX
+        if self._replication.primary is not None or channel.stream_id != self._replication.id:
+            self._drop(channel, f"Disconnecting {address}: this node's role or replication ID has changed.")
+        elif self._pending_stream_bytes(channel) > max(limit_bytes, options.repl_backlog_size):
+            self._drop(channel, f"Disconnecting {address}: it does not keep up with the stream.")
 
     def _check_replica(self, channel: ReplicaChannel, now_ms: int, *, keeps_alive: bool) -> None:
         replica, timeout_ms = channel.replica, self._host.options.repl_timeout * 1000
@@ -350,6 +366,8 @@ class ReplicaLinks:
         """Executes REPLCONF, PSYNC or SYNC. The last two make the client a replica and start its sync."""
         if kind == "REPLCONF" and len(argv) > 1 and argv[1].lower() == data_check.OPTION:
             return self._data_check.handle(session, argv[2:])
+        if kind == "REPLCONF" and len(argv) == 3 and argv[1].lower() == archiving.POINT_OPTION.encode():
+            return answer_point(self._host.server, argv[2])
         channel = self._channel(session)
         if channel is None:
             return NO_REPLY
@@ -359,7 +377,8 @@ class ReplicaLinks:
             return NO_REPLY
         if channel.replica.main_session_id is not None:
             return self._attach_rdb_channel(channel)
-        replication = self._replication
+        if channel.replica.archive_id:
+            return self._attach_archiver(channel, argv)
         if kind == "PSYNC" and len(argv) > 3 and argv[3].lower() == b"failover":
             refusal = self._take_role(session, argv[1])
             if refusal:
@@ -381,19 +400,43 @@ class ReplicaLinks:
         answer, reason = self._primary_side.answer_psync(channel.replica, history, offset, aof.backlog)
         if kind == "PSYNC":
             self._host.log("notice", reason)
-        session.kind = Kind.REPLICA
-        had_backlog = replication.backlog is not None
-        self._primary_side.attach(channel.replica, self._host.world.now_ms())
-        if not had_backlog:
-            ids = f"'{replication.id}' and '{replication.id2}'"
-            self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
-            aof.record_ids()
+        self._register(channel)
         if isinstance(answer, Continue):
             self._continue(channel, answer, offset if answer.history is None else answer.history.offset + 1)
         else:
             channel.replica.diverged_at = answer.diverged_at
             self._queue_full_sync(channel)
         return NO_REPLY
+
+    def _attach_archiver(self, channel: ReplicaChannel, argv: list[bytes]) -> Reply:
+        """Executes an archiver's PSYNC, which never starts a full sync (protocol/archiving.py)."""
+        replica, replication = channel.replica, self._replication
+        if len(argv) != 3 or (offset := _integer(argv[2])) is None:
+            return ErrorReply(b"ERR An archive stream needs PSYNC with a replication ID and an offset")
+        if not has_data_to_archive(self._host.server):
+            return ErrorReply(b"NOMASTERLINK Can't SYNC an archiver: I am not a primary that serves its data")
+        self.flush()
+        if argv[1] == b"?":
+            offset = replication.offset + 1
+        else:
+            history, aof = argv[1][:ADDRESS_BYTES_MAX].decode("latin-1"), self._host.persistence.aof
+            if reason := self._primary_side.full_sync_reason(replica, history, offset, aof.backlog):
+                return ErrorReply(" ".join((archiving.NO_CONTINUE, *reason.split())).encode())
+        self._host.log("notice", f"Streaming to {replica.address} from offset {offset}.")
+        self._register(channel)
+        channel.stream_id = replication.id
+        self._continue(channel, Continue(replication.id, offset - 1), offset)
+        return NO_REPLY
+
+    def _register(self, channel: ReplicaChannel) -> None:
+        replication = self._replication
+        channel.connection.session.kind = Kind.REPLICA
+        had_backlog = replication.backlog is not None
+        self._primary_side.attach(channel.replica, self._host.world.now_ms())
+        if not had_backlog:
+            ids = f"'{replication.id}' and '{replication.id2}'"
+            self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
+            self._host.persistence.aof.record_ids()
 
     def _continue(self, channel: ReplicaChannel, answer: Continue, next_offset: int) -> None:
         channel.replica.state = ONLINE
@@ -491,9 +534,9 @@ class ReplicaLinks:
         main = self._channels.get(channel.replica.main_session_id or 0)
         if main is not None and main.rdb_connection is channel.connection:
             self._sync_sender.rdb_channel_closed(main)
-        if channel.replica not in self._primary_side.replicas:
+        if channel.replica not in self._primary_side.links:
             return
-        self._primary_side.replicas.remove(channel.replica)
+        self._primary_side.detach(channel.replica)
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
         self._sync_sender.remove(channel)
         if not channel.is_dropped:
@@ -507,7 +550,7 @@ class ReplicaLinks:
     def drop_replicas(self) -> None:
         """Disconnects all replicas, so that they reconnect and learn the new replication id."""
         for channel in list(self._channels.values()):
-            if channel.replica in self._primary_side.replicas:
+            if channel.replica in self._primary_side.links:
                 channel.connection.abort()
 
     # REPLCONF
@@ -522,7 +565,7 @@ class ReplicaLinks:
             if option == b"getack":
                 self.acknowledge()
                 return NO_REPLY
-            if option == b"leaving" and channel.replica in self._primary_side.replicas:
+            if option == b"leaving" and channel.replica in self._primary_side.links:
                 channel.replica.is_leaving = True
                 self._host.log("notice", f"Replica {channel.replica.address} is shutting down.")
                 self._write_acks.replica_leaves(channel.replica.node_id, self._host.world.now_ms())
@@ -555,6 +598,10 @@ class ReplicaLinks:
             if len(value) > ADDRESS_BYTES_MAX:
                 return b"REPLCONF ip-address provided by replica instance is too long: %d bytes" % len(value)
             replica.announced_host = value.decode("latin-1")
+        elif option == archiving.STREAM_OPTION.encode():
+            if not 0 < len(value) <= ADDRESS_BYTES_MAX:
+                return b"The ID of an archive must have 1 to %d bytes" % ADDRESS_BYTES_MAX
+            replica.archive_id, replica.rdb_version = value.decode("latin-1"), versions.STARLING
         elif option == b"capa":
             _add_capability(replica, value.lower())
         elif option == b"version":
@@ -578,7 +625,7 @@ class ReplicaLinks:
             else None
         )
         offset = _integer(value)
-        if offset is None or not holds(self._primary_side.replicas, channel.replica):
+        if offset is None or not holds(self._primary_side.links, channel.replica):
             return NO_REPLY
         if channel.replica.state == _SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)

@@ -169,7 +169,7 @@ class SyncSender:
             for each in self._channels.values()
             if each.replica.state == WAIT_BGSAVE
             and not each.awaits_rdb_channel
-            and each.replica in self._host.server.primary_side.replicas
+            and each.replica in self._host.server.primary_side.links
         ]
 
     def _group(self, replica: Replica) -> tuple[object, ...]:

@@ -202,7 +202,7 @@ def test_the_backlog_is_freed_after_repl_backlog_ttl() -> None:
     replication, primary_side, _ = parts()
     replica = attached(primary_side)
     replication.feed(SET)
-    primary_side.replicas.remove(replica)
+    primary_side.detach(replica)
     primary_side.tick(10_000)
     old_id = replication.id
     ttl_ms = OPTIONS.repl_backlog_ttl * 1000

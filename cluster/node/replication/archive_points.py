@@ -1,0 +1,69 @@
+"""Answers REPLCONF archive-point, from which an archiver makes restore points (protocol/archiving.py)."""
+
+from __future__ import annotations
+
+from starling.cluster.core.core import Core
+from starling.cluster.server.server import Server
+from starling.protocol.archiving import NodeState
+from starling.protocol.gossip import slotset
+from starling.protocol.integers import parse_integer
+from starling.protocol.keyslot import SLOTS
+from starling.protocol.resp.types import OK, ErrorReply, Reply
+
+
+def has_data_to_archive(server: Server) -> bool:
+    """Whether this is a primary whose data is not being loaded, imported or compared with a replica's."""
+    replication, core = server.replication, server.core
+    if replication.primary is not None or replication.data.state.is_discarded or server.loading:
+        return False
+    if core is None:
+        return True
+    is_unsettled = core.local_copy.is_comparing_data or server.lacks_shared_state
+    return not (core.me.is_replica or is_unsettled or server.import_stage.name)
+
+
+def answer_point(server: Server, lag: bytes) -> Reply:
+    """Records the archiver's lag and returns a NodeState. With `off`, forgets a retired archiver instead."""
+    if lag.lower() == b"off":
+        server.primary_side.archive.clear()
+        return OK
+    if lag.lower() != b"none":
+        lag_ms = parse_integer(lag)
+        if lag_ms is None or lag_ms < -1:
+            return ErrorReply(b"ERR The lag must be a number of milliseconds, -1, none or off")
+        server.primary_side.archive.record(lag_ms, server.clock.monotonic_ms())
+    # A transaction or script enters the stream only when it ends.
+    if server.scripting.running is not None:
+        return ErrorReply(b"BUSY No restore point can be taken while a script is running")
+    if server.runner.is_nested():
+        return ErrorReply(b"ERR Command not allowed inside a transaction")
+    replication = server.replication
+    state = NodeState(
+        has_data_to_archive(server),
+        replication.id,
+        replication.offset,
+        keys=sum(map(len, server.databases)),
+        databases=len(server.databases),
+        archives=[each.archive_id for each in server.primary_side.links if each.archive_id],
+    )
+    if replication.earlier_ids:
+        state.earlier_id, state.earlier_offset = replication.earlier_ids[0]
+    if server.core is not None:
+        _add_cluster_state(server, server.core, state)
+    elif state.is_primary:
+        state.slots = [[0, SLOTS - 1]]
+    return state.encode()
+
+
+def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:
+    state.node_id, state.cluster_id = core.me.node_id, core.management.cluster_id
+    state.config_epoch, state.shared_version = core.me.config_epoch, core.shared.store.stamp.version
+    state.slots = [list(each) for each in slotset.to_ranges(core.me.owned)]
+    state.migrating = {str(slot): node_id for slot, node_id in core.migrating.items()}
+    state.importing = {str(slot): node_id for slot, node_id in core.importing.items()}
+    state.in_doubt = [
+        key.decode("latin-1")
+        for slot in core.migrating
+        for key in server.slot_state.in_doubt.of_open_slot(slot)
+        if server.databases[0].peek(key) is None
+    ]

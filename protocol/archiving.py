@@ -1,0 +1,59 @@
+"""What `starling archive` and a node tell each other. docs/internals/archive.md has the design.
+
+- `REPLCONF archive-stream ID` marks a connection as an archiver's, which is no replica. Its PSYNC never
+  starts a full sync: `PSYNC ? -1` streams from the present offset, both forms answer `+CONTINUE id offset`,
+  and a position that is not available gets the error NOCONTINUE.
+- `REPLCONF archive-point LAG` returns a NodeState. LAG is the age in milliseconds of the newest complete
+  restore point, or -1 if there is none. `none` reports no lag, and `off` makes the node forget a retired
+  archiver.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field, fields
+from typing import Final
+
+STREAM_OPTION: Final = "archive-stream"
+POINT_OPTION: Final = "archive-point"
+NO_CONTINUE: Final = "NOCONTINUE"
+
+
+@dataclass(slots=True)
+class NodeState:
+    """A node between two requests. It travels as a JSON object, whose readers skip unknown members."""
+
+    is_primary: bool
+    """It is false while the node has no data to archive, as during a load."""
+    replication_id: str
+    offset: int
+    earlier_id: str = ""
+    earlier_offset: int = -1
+    """The stream of `earlier_id` is the same up to this offset."""
+    keys: int = 0
+    """In all databases, without the hidden keys of a slot migration."""
+    databases: int = 16
+    node_id: str = ""
+    """It is "" outside cluster mode."""
+    cluster_id: str = ""
+    """Only a self-managing cluster has one."""
+    config_epoch: int = 0
+    slots: list[list[int]] = field(default_factory=list)
+    """The inclusive ranges that the node claims. An unsharded primary or a standalone server has all."""
+    migrating: dict[str, str] = field(default_factory=dict)
+    importing: dict[str, str] = field(default_factory=dict)
+    """By slot, the other node of a key-by-key move."""
+    in_doubt: list[str] = field(default_factory=list)
+    """The deleted keys of migrating slots of which the target may have a stale copy, as Latin-1."""
+    shared_version: int = 0
+    """That of the shared users and settings."""
+    archives: list[str] = field(default_factory=list)
+    """The IDs of the connected archive streams."""
+
+    def encode(self) -> bytes:
+        return json.dumps(asdict(self), separators=(",", ":")).encode()
+
+    @classmethod
+    def decode(cls, data: bytes) -> NodeState:
+        members = json.loads(data)
+        return cls(**{each.name: members[each.name] for each in fields(cls) if each.name in members})
