@@ -13,7 +13,7 @@ from starling.cluster.core.nodes_format import parse
 from starling.testing import Server
 from starling.tools.admin.client import config, info, show
 from starling.tools.cli import main
-from starling.tools.importing.run import Import
+from starling.tools.importing.driver import Import
 from starling.tools.up.layout import Layout, read_layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.node_dir import NodeDir, running_nodes
@@ -152,7 +152,7 @@ def test_a_cut_during_the_switch_of_an_import_does_not_empty_the_source(
         cluster.primary().admin.call("FLUSHALL")
         command = ["import", show(source), show(cluster.primary().admin.address), "--yes"]
         with monkeypatch.context() as patch:
-            patch.setattr(Import, "_end", cut)
+            patch.setattr(Import, "_open", cut)
             with pytest.raises(PowerCutError):
                 main(command)
         cluster.power_on(*cluster.nodes)

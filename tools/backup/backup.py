@@ -21,20 +21,20 @@ from rich.filesize import decimal
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
-from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.admin.client import Address, AdminError, ServerError, show
 from starling.tools.admin.common.slots import ranges, show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
 from starling.tools.admin.settings.copying import count_entries
 from starling.tools.admin.settings.state import Entries
-from starling.tools.backup import indexes, shared_state
+from starling.tools.backup import shared_state
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
 from starling.tools.backup.manifest import SHARED_NAME, Manifest, ShardEntry
 from starling.tools.backup.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError
+from starling.tools.backup.redis_indexes import RedisIndexes
 from starling.tools.backup.shard_copy import ShardCopy
 from starling.tools.output import out, say
 
@@ -170,18 +170,20 @@ class Backup:
                         replication_offset=copy.position.offset,
                     )
                 )
-                if REDIS_MODULE_TYPE in file.skipped_modules and not any(each.indexes for each in entries):
-                    entries[-1].indexes = self._redis_indexes(copy.source)
+                if file.index_strings.found and not any(each.indexes for each in entries):
+                    entries[-1].set_index_requests(self._redis_indexes(copy.source, file))
                 done_bytes += copy.received_bytes
         return entries
 
-    def _redis_indexes(self, address: Address) -> list[list[str]]:
+    def _redis_indexes(self, address: Address, file: RdbFile) -> list[list[bytes]]:
         try:
-            found = indexes.read_from_redis(self._nodes.client(address))
+            found = RedisIndexes(self._nodes.client(address), file.index_strings)
         except AdminError as error:
             say(f"warning: `starling restore` will create no search indexes from this backup: {error}")
             return []
-        return [[arg.decode(errors="surrogateescape") for arg in request] for request in found]
+        for gap in found.gaps:
+            say(f"warning: {gap}")
+        return found.requests
 
     def _count_keys(self, file: RdbFile, copy: ShardCopy, stage: Stage, done_bytes: int) -> int | None:
         stage.done_bytes = lambda: done_bytes + file.offset
@@ -204,6 +206,8 @@ class Backup:
             return None
         if unsupported.count:
             say(f"warning: {copy.file} has keys that `starling restore` cannot load: {unsupported}")
+        if modules := sorted(file.skipped_modules & file.index_strings.other_types):
+            say(f"warning: {copy.file} has module data that `starling restore` skips: {', '.join(modules)}")
         if strays:
             say(
                 f"warning: {show(copy.source)} holds {counted(strays, 'key')} in slots that its shard does "

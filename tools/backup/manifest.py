@@ -1,4 +1,4 @@
-"""The manifest of a backup, a stored format that docs/backup.md describes."""
+"""The manifest of a backup, a stored format that docs/reference/backup.md describes."""
 
 from __future__ import annotations
 
@@ -17,6 +17,9 @@ FORMAT = "starling-backup"
 VERSION = 1
 """Raise the version only for a change that older readers would misread. They ignore unknown fields."""
 _BYTES_MAX = 16 << 20
+_Requests = list[list[bytes]]
+_INDEX_POSITIONS = {"FT.ALTER": 1, "FT.SYNUPDATE": 1, "FT.ALIASADD": 2}
+"""The commands of `index_changes`, and which argument names the index."""
 
 
 @dataclass
@@ -39,6 +42,17 @@ class ShardEntry:
     replication_offset: int = 0
     indexes: list[list[str]] = field(default_factory=list)
     """The FT.CREATE requests for the search indexes of a Redis server. Starling has its own in the file."""
+    index_changes: list[list[str]] = field(default_factory=list)
+    """The requests that follow those. Release 1.3 would refuse a manifest that had them in `indexes`."""
+
+    def index_requests(self) -> _Requests:
+        requests = (*self.indexes, *self.index_changes)
+        return [[arg.encode(errors="surrogateescape") for arg in each] for each in requests]
+
+    def set_index_requests(self, requests: _Requests) -> None:
+        for request in requests:
+            kind = self.indexes if request[0] == b"FT.CREATE" else self.index_changes
+            kind.append([arg.decode(errors="surrogateescape") for arg in request])
 
 
 @dataclass
@@ -100,6 +114,11 @@ def _shard(fields: Any) -> ShardEntry:
     entry.indexes = [[*map(str, each)] for each in fields.get("indexes", ())]
     if any(len(each) < 2 or each[0] != "FT.CREATE" for each in entry.indexes):
         raise ValueError("an index is not an FT.CREATE request")
+    entry.index_changes = [[*map(str, each)] for each in fields.get("index_changes", ())]
+    names = {each[1] for each in entry.indexes}
+    for each in entry.index_changes:
+        if len(each) < 3 or each[0] not in _INDEX_POSITIONS or each[_INDEX_POSITIONS[each[0]]] not in names:
+            raise ValueError("an index change is not a known request for one of the indexes")
     return entry
 
 

@@ -21,6 +21,7 @@ from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
 from starling.protocol.rdb.footer import CHECKSUM_BYTES, CHECKSUM_SINCE
 from starling.tools.admin.client import AdminError
+from starling.tools.backup.index_strings import IndexStrings
 from starling.tools.backup.large_key import LargeKey, encode_length, large_key_at
 from starling.tools.backup.temporary import discard, temporary_space
 from starling.tools.gzip_files import DamagedGzipError, is_gzipped, read_chunks
@@ -81,6 +82,7 @@ class RdbFile:
         self.offset = 0
         self.relaxed = False
         self.skipped_modules: set[str] = set()
+        self.index_strings = IndexStrings()
         self._identity = _identity(status)
         self._expanded: IO[bytes] | None = None
         if is_gzipped(path):
@@ -138,7 +140,14 @@ class RdbFile:
     def _parts(self, file: BinaryIO) -> Iterator[Part]:
         unsupported: list[UnsupportedKey] = []
         header = file.read(versions.HEADER_BYTES)
-        reader = FileReader(checksum=False, relaxed=self.relaxed, on_unsupported=unsupported.append)
+        new_reader = partial(
+            FileReader,
+            checksum=False,
+            relaxed=self.relaxed,
+            on_unsupported=unsupported.append,
+            on_module_string=self.index_strings.add,
+        )
+        reader = new_reader()
         reader.feed(header)
         base = self.offset = 0  # `base` is the file offset that corresponds to the reader's offset 0.
         while not reader.is_done:
@@ -161,7 +170,7 @@ class RdbFile:
                 # Continue after the large value with a new reader that is in the same database.
                 start = header + bytes((codes.SELECT,)) + encode_length(reader.database)
                 before, base = reader, self.offset - len(start)
-                reader = FileReader(checksum=False, relaxed=self.relaxed, on_unsupported=unsupported.append)
+                reader = new_reader()
                 reader.importing_slots, reader.templates = before.importing_slots, before.templates
                 reader.feed(start)
         if self.offset < self.size:

@@ -15,7 +15,7 @@ from typing import TypeVar
 
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
-from starling.tools.admin.client import AdminError, ServerError, show
+from starling.tools.admin.client import AdminError, ServerError, info, show
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.common.waiting import WaitTimeoutError
@@ -26,10 +26,11 @@ from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
 from starling.tools.admin.settings.state import USER, Entries, parse_values, read_shared
 from starling.tools.admin.settings.values import are_equal, title
-from starling.tools.backup import functions, indexes, shared_state
+from starling.tools.backup import functions, indexes
+from starling.tools.backup.index_builds import await_builds
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
-from starling.tools.backup.passes import Passes
+from starling.tools.backup.passes import Comparison, Passes
 from starling.tools.backup.progress import Stage
 from starling.tools.backup.router import Router
 from starling.tools.backup.survey import Survey
@@ -55,6 +56,7 @@ class RestoreOptions:
     skip_unsupported: bool = False
     with_settings: bool = False
     keep_passwords: bool = False
+    timeout_s: float = 600.0
 
 
 class Restore:
@@ -67,6 +69,9 @@ class Restore:
         self._options = options
         self._target = self._patiently(partial(Target, nodes))
         self._survey = Survey(inputs, self._target)
+        self._indexes: indexes.Requests = []
+        self._creates_indexes_first = False
+        """Whether a second run would leave the indexes out, once the target has keys."""
 
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError unless the target ends up with every key and library of the files."""
@@ -76,14 +81,19 @@ class Restore:
                 self._survey.run(stage)
             self._check_files()
             self._patiently(self._check_target)
+            self._indexes = self._patiently(self._check_indexes)
             with closing(self._patiently(partial(Router, self._nodes, say))) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
                 router.require_writable(self._survey.slot_keys)
                 self._warn_of_logins(shared)
                 confirm(self._question(passes))
                 self.has_written = True
+                if self._creates_indexes_first:
+                    self._create_indexes()
                 keys = self._write_and_verify(passes)
         say(f"Restored and verified {self._describe(keys)}.")
+        if self._indexes:
+            self._await_builds()
         if shared:  # It comes last, because it may change the password of the connections above.
             if self._options.keep_passwords:  # They may have been rotated while the keys were written.
                 shared = self._keeping_passwords(shared)
@@ -93,13 +103,11 @@ class Restore:
 
     def _shared_state(self) -> Entries:
         """Returns the users and settings to restore, and announces them."""
-        manifests = self._inputs.manifests.items()
-        files = [(folder, each.shared_sha256) for folder, each in manifests if each.shared_sha256]
         if not self._options.with_settings:
-            if files:
+            if self._inputs.has_shared and not self._inputs.patterns:
                 say("The backup also has users or settings; pass --with-settings to restore them.")
             return {}
-        entries = {key: value for each in files for key, value in shared_state.load(*each).items()}
+        entries = self._inputs.shared_entries()
         names = [title(*key) + (" (deleted)" if value is None else "") for key, value in entries.items()]
         if names:
             say(f"After the keys, these will be restored: {first_few(names, _NAMES_SHOWN)}.")
@@ -162,12 +170,17 @@ class Restore:
         return retry.await_target(step, say)
 
     def _check_files(self) -> None:
-        survey, options = self._survey, self._options
+        survey, options, patterns = self._survey, self._options, self._inputs.patterns
         if survey.unsupported.count:
             what = f"{counted(survey.unsupported.count, 'key')} of unsupported types: {survey.unsupported}"
             if not options.skip_unsupported:
                 raise AdminError(f"the files have {what}. Pass --skip-unsupported to restore the rest")
             say(f"warning: skipping {what}")
+        if patterns and not survey.keys:
+            expired = (
+                f", except {counted(survey.expired, 'key')} that expired since" if survey.expired else ""
+            )
+            raise AdminError(f"no key matches {' or '.join(map(quote_key, patterns))}{expired}")
         if survey.unfit.count:
             raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
         if survey.superseded and not options.replace:
@@ -182,7 +195,7 @@ class Restore:
                 "Pass --replace to let the last file win"
             )
         skipped = {name for file in self._inputs.files for name in file.rdb.skipped_modules}
-        if modules := sorted(skipped - {REDIS_MODULE_TYPE} if survey.indexes else skipped):
+        if not patterns and (modules := sorted(skipped - {REDIS_MODULE_TYPE} if survey.indexes else skipped)):
             say(f"warning: skipping module data that belongs to no key: {', '.join(modules)}")
         for file in self._inputs.files:
             if file.lacks_aof_increments:
@@ -224,35 +237,83 @@ class Restore:
                 "Pass --replace to overwrite it"
             )
 
+    def _check_indexes(self) -> indexes.Requests:
+        """Returns the definitions to restore. They belong to a whole cluster, so the files of some shards
+        must not bring back an index that a cluster in use has dropped since.
+        """
+        if not self._survey.indexes:
+            return []
+        primaries, sources = self._target.primaries(), []
+        [listed] = primaries[0].pipeline([("FT._LIST",)])
+        kept = () if isinstance(listed, ServerError) else listed
+        origin = info(primaries[0], "modules").get("search_definitions_origin") or None
+        for source in self._inputs.index_sources():
+            definitions = source.definitions
+            if definitions.requests and source.lacks_shards(len(self._target.layout.serving)):
+                has_others = any(name not in definitions.indexes for name in kept)
+                if definitions.stamp.origin == origin or has_others or self._target.count_keys():
+                    say("The target keeps its search indexes as they are: the files are of only some shards.")
+                    continue
+                self._creates_indexes_first = True
+            sources.append(definitions)
+        skips = self._options.skip_unsupported
+        return indexes.accepted(primaries[0], indexes.merged(sources), skips=skips, kept=kept)
+
     def _question(self, passes: Passes) -> str:
         """Looks for keys that would be overwritten, and returns the question to ask before writing."""
         survey, held = self._survey, self._patiently(self._target.count_keys)
         if survey.expired:
             say(f"Skipping {counted(survey.expired, 'expired key')}.")
-        if held and not self._options.replace:
+        replace = self._options.replace
+        effect = ", overwriting keys of the same name" if held and replace else ""
+        if held and (self._inputs.patterns or not replace):
             with self._stage("checking the target") as stage:
                 found = passes.compare(stage)
             different, equal = found.different, found.equal
-            if different.count:
+            if self._inputs.patterns:
+                self._announce_matches(found)
+                effect = f", replacing {counted(different.count, 'key')}" if different.count else effect
+            elif equal and not different.count:
+                say(f"The target already has {counted(equal, 'key')} of the files.")
+            if different.count and not replace:
                 raise AdminError(
                     f"the target already has {counted(different.count, 'key')} with other contents: "
                     f"{different}. Pass --replace to overwrite existing keys"
                 )
-            if equal:
-                say(f"The target already has {counted(equal, 'key')} of the files.")
         what = self._describe(sum(survey.keys.values()) - survey.superseded)
-        effect = ", overwriting keys of the same name" if held and self._options.replace else ""
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
+
+    def _announce_matches(self, found: Comparison) -> None:
+        counts = (
+            f"{found.missing.count:,} missing, {found.different.count:,} different, {found.equal:,} equal"
+        )
+        say(f"The matching keys on the target: {counts}. Keys that the files lack stay as they are.")
+        if found.different.count and self._options.replace:
+            say(f"This would replace {counted(found.different.count, 'key')}: {found.different}.")
 
     def _create_indexes(self) -> None:
         """This needs all shards and the tunnels between them, which the keys and the settings do not."""
+        skips = self._options.skip_unsupported
         try:
-            count = self._patiently(lambda: indexes.create(self._target.primaries()[0], self._survey.indexes))
+            count = self._patiently(
+                lambda: indexes.create(self._target.primaries()[0], self._indexes, skips=skips)
+            )
         except WaitTimeoutError as error:
             say(f"warning: search indexes are missing until you run the restore again: {error}")
             return
         if count:
             say(f"Created {counted(count, 'search index', 'search indexes')}.")
+
+    def _await_builds(self) -> None:
+        """The builds end without the tool, so running out of time is no failure."""
+        try:
+            shards, with_replicas = self._patiently(self._nodes.layout).serving, self._nodes.is_cluster
+            addresses = [
+                each for shard in shards for each in (shard.primary, *shard.replicas * with_replicas)
+            ]
+            await_builds(lambda: map(self._nodes.client, addresses), self._options.timeout_s)
+        except AdminError as error:
+            say(f"warning: searches are not ready until the target has built its indexes: {error}")
 
     def _save(self) -> None:
         """Has a cluster save now. Its next save point may come after the user has deleted the files."""
@@ -279,7 +340,7 @@ class Restore:
             with self._stage("verifying") as stage:
                 found = passes.compare(stage)
             lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
-            if self._survey.indexes:
+            if self._indexes and not self._creates_indexes_first:
                 self._create_indexes()
             self._patiently(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
@@ -287,10 +348,17 @@ class Restore:
             kinds = (("missing", found.missing), ("different", found.different))
             wrong = [f"{counted(keys.count, 'key')} {kind} ({keys})" for kind, keys in kinds if keys.count]
             wrong += [f"the function library '{name}' missing or different" for name in lacking]
+            evicted = self._patiently(target.count_evictions) - evictions
+            if evicted > 0 and self._inputs.patterns:
+                say(f"warning: the target has evicted {counted(evicted, 'key')} during the restore")
             if not wrong and before_verifying <= after:
                 return found.equal
             if before_writing | before_verifying <= after:
-                has_evicted = self._patiently(target.count_evictions) > evictions
+                has_evicted = evicted > 0
+                if self._inputs.patterns and not (has_evicted and found.missing.count):
+                    # The target is in use, and has acknowledged every write.
+                    say(f"warning: {' and '.join(wrong)} after the restore. {_OTHER_WRITERS}.")
+                    return found.equal
                 cause = "The target is evicting keys; raise its maxmemory" if has_evicted else _OTHER_WRITERS
                 raise AdminError(f"verification found {' and '.join(wrong)}. {cause}")
             say("A primary failed over or restarted and may have lost writes. Restoring again.")

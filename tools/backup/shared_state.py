@@ -39,7 +39,7 @@ def fetch(nodes: Nodes, layout: Layout, report: Callable[[str], None]) -> Entrie
             with ignoring(Refusal.UNKNOWN_SUBCOMMAND):
                 versions[client] = read_shared_status(client).version
         return (
-            _portable(read_shared(max(versions, key=versions.__getitem__))) if any(versions.values()) else {}
+            portable(read_shared(max(versions, key=versions.__getitem__))) if any(versions.values()) else {}
         )
     except AdminError as error:
         if is_transient(error):
@@ -50,7 +50,7 @@ def fetch(nodes: Nodes, layout: Layout, report: Callable[[str], None]) -> Entrie
         return {}
 
 
-def _portable(entries: Entries) -> Entries:
+def portable(entries: Entries) -> Entries:
     """Leaves out passwords in clear text, since the user `default` has the hash of requirepass. Of the
     deletions, only those of users matter to another cluster.
     """
@@ -74,11 +74,13 @@ def load(folder: Path, checksum: str) -> Entries:
     try:
         if sha256(data).hexdigest() != checksum:
             raise ValueError("its SHA-256 checksum differs from the manifest's")
-        entries = {(each["kind"], each["name"]): each["value"] for each in json.loads(data)}
-        if not all(
-            isinstance(name, str) and isinstance(each, str | None) for (_, name), each in entries.items()
-        ):
-            raise ValueError("a name or value is not a string")
+        return decode(data)
     except (ValueError, TypeError, KeyError, RecursionError) as error:
         raise AdminError(f"{path} is damaged: {error}") from error
-    return _portable(entries)
+
+
+def decode(data: bytes) -> Entries:
+    entries = {(each["kind"], each["name"]): each["value"] for each in json.loads(data)}
+    if not all(isinstance(name, str) and isinstance(each, str | None) for (_, name), each in entries.items()):
+        raise ValueError("a name or value is not a string")
+    return portable(entries)

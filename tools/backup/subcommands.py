@@ -6,9 +6,8 @@ The modules that do the work are imported on use, so that the other subcommands 
 from __future__ import annotations
 
 import gc
-import signal
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -18,7 +17,7 @@ import typer
 from starling.tools.admin.access import other_server, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address
 from starling.tools.admin.common.arguments import Yes, confirm
-from starling.tools.admin.common.interrupts import handled
+from starling.tools.admin.common.interrupts import sigterm_as_interrupt
 from starling.tools.admin.nodes.preflight import DeniedError, with_directive
 from starling.tools.backup.layout import Nodes
 from starling.tools.output import print_error, say
@@ -66,7 +65,7 @@ def backup(
     from starling.tools.backup.snapshot import EXPORT_ADVICE
 
     try:
-        with _sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
+        with sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
             Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(folder)
     except ServerError as error:
         advice = f". Without PSYNC, {EXPORT_ADVICE}" if "'psync'" in error.reply.lower() else ""
@@ -91,7 +90,8 @@ def restore(
         ),
     ] = None,
     skip_unsupported: Annotated[
-        bool, typer.Option("--skip-unsupported", help="Leave out keys whose type cannot be restored.")
+        bool,
+        typer.Option("--skip-unsupported", help="Leave out keys and search indexes that cannot be restored."),
     ] = False,
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
@@ -102,6 +102,9 @@ def restore(
             "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
         ),
     ] = False,
+    timeout: Annotated[
+        int, typer.Option(min=0, help="Seconds to wait for the target to build the search indexes.")
+    ] = 600,
     yes: Yes = False,
     *,
     access: Access,
@@ -116,10 +119,13 @@ def restore(
 
     address, inputs, run = parse_address(where), Inputs(paths, database), None
     try:
-        with _sigterm_as_interrupt(), _rare_collections(), closing(Nodes(address, access, say)) as nodes:
-            run = Restore(
-                nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings, keep_passwords)
-            )
+        with (
+            sigterm_as_interrupt(),
+            _rare_collections(),
+            closing(Nodes(address, access, say)) as nodes,
+        ):
+            options = RestoreOptions(replace, skip_unsupported, with_settings, keep_passwords, timeout)
+            run = Restore(nodes, inputs, options)
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
@@ -181,6 +187,9 @@ def import_(
         int | None,
         typer.Option(min=0, help="Import only this database, into database 0.", show_default=False),
     ] = None,
+    skip_unsupported: Annotated[
+        bool, typer.Option("--skip-unsupported", help="Leave out the search indexes that the target refuses.")
+    ] = False,
     timeout: SourceTimeout = 120,
     replicate_from: ReplicateFrom = None,
     sentinel_password: SentinelPassword = None,
@@ -197,33 +206,24 @@ def import_(
     Afterwards the source serves reads and refuses writes. Exits with code 1 if it fails before changing
     anything, and 3 if it fails later. It can be run again after an interruption.
     """
-    from starling.tools.importing.move import Move, MoveOptions
-    from starling.tools.importing.run import Import
-    from starling.tools.importing.source import Source
+    from starling.tools.importing.driver import Import
+    from starling.tools.importing.entry import open_source
+    from starling.tools.importing.options import ImportOptions
     from starling.tools.importing.target import ImportTarget
 
-    run: Import | Move | None
-    source, run = (
-        Source(*other_server(origin, access), sentinel_password, forces_rewrite=rewrite_config),
-        None,
-    )
     upstream = parse_address(replicate_from) if replicate_from else None
+    flags = rehearse, with_settings, yes, rewrite_config, skip_unsupported
+    options = ImportOptions(database, timeout, upstream, sentinel_password, *flags)
+    run, source = None, other_server(origin, access)
     try:
         with (
-            _sigterm_as_interrupt(),
+            sigterm_as_interrupt(),
             _rare_collections(),
-            closing(source),
             closing(Nodes(parse_address(where), access, say)) as nodes,
+            open_source(*source, target := ImportTarget(nodes), options) as sides,
         ):
-            target, is_cluster = ImportTarget(nodes), source.inspect().get("cluster_enabled") == "1"
-            can_replicate = not (is_cluster or target.is_sharded) and database is None
-            if upstream and not can_replicate:
-                raise AdminError("--replicate-from applies only to a whole server and an unsharded target")
-            if can_replicate and not rehearse:
-                run = Import(source, target, upstream, timeout_s=timeout, with_settings=with_settings)
-            else:
-                run = Move(source, target, MoveOptions(database, rehearse, with_settings, yes, timeout))
-            run.run(partial(confirm, yes=yes))
+            run = Import(*sides, target, options, partial(confirm, yes=yes))
+            run.run()
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
         reason = "interrupted" if is_interrupt else with_directive(_explain(error, IMPORT_RULES))
@@ -241,11 +241,6 @@ def _explain(error: BaseException, acl_rules: str) -> str:
         "OOM": "Raise the target's maxmemory, or add shards",
     }.get(error.code if isinstance(error, ServerError) else "NOPERM" if is_denied else "")
     return str(error).rstrip(".") + (f". {advice}" if advice else "")
-
-
-def _sigterm_as_interrupt() -> AbstractContextManager[None]:
-    """Makes SIGTERM clean up and report like Ctrl-C."""
-    return handled([signal.SIGTERM], lambda number: signal.default_int_handler(number, None), force=True)
 
 
 @contextmanager

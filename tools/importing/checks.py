@@ -1,4 +1,4 @@
-"""What a move (move.py) finds out about both sides before it changes either."""
+"""What an import finds out about both sides before it changes either."""
 
 from __future__ import annotations
 
@@ -10,43 +10,46 @@ from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.importing.command_usage import usage_warnings
-from starling.tools.importing.permissions import source_denials
-from starling.tools.importing.source import require_none_denied
-from starling.tools.importing.source_shards import RULES, SourceShards
+from starling.tools.importing.proof import Proof
+from starling.tools.importing.source import Source
+from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
-from starling.tools.importing.write_limit import WriteLimit
+from starling.tools.importing.write_limit import has_unmet_limit
 from starling.tools.output import say
 
 BY_HAND = "See 'Choosing a side by hand' in docs/reference/import.md"
-_SOURCE_COMMANDS = ("CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST")
 _SIGNS_OF_DATA = ("aof_enabled", "rdb_changes_since_last_save", "rdb_saves", "rdb_last_load_keys_loaded")
 
 
-def check_access(source: SourceShards, target: ImportTarget) -> None:
-    if {shard.id for shard in target.shards()} & {*source.node_ids.values()}:
-        raise AdminError("the source and the target are the same cluster")
-    target.check_commands("CLUSTER MIGRATION")
-    for address, _ in source.reachable("server"):
-        with source.blamed():
-            denied = source_denials(source.clients[address], source.access.login, _SOURCE_COMMANDS)
-            require_none_denied(denied, address, RULES)
-
-
-def require_no_import(target: ImportTarget, limit: WriteLimit) -> None:
+def require_no_import(source: Source, target: ImportTarget, switch: Switch) -> None:
     """Keeps a rehearsal from taking over a real import."""
-    limit.refresh()
+    switch.refresh()
     links = [info(each).get("import_connected") for each in target.primaries()]
-    if limit.may_be_closed or "1" in links or (limit.is_closed_by_another and any(links)):
+    if switch.may_be_closed or "1" in links or (any(links) and _refuses_writes(source)):
         raise AdminError("cannot rehearse: an import into this target is running or has closed the source")
 
 
-def is_copied(target: ImportTarget, limit: WriteLimit) -> bool:
+def _refuses_writes(source: Source) -> bool:
+    with source.blamed():
+        return has_unmet_limit(source.primary_clients[0])
+
+
+def keeps_copy(source: Source, target: ImportTarget, switch: Switch, database: int | None) -> bool:
+    """Returns False if the target needs a new copy. Raises AdminError if no step is safe."""
+    is_copied = _is_copied(target, switch)
+    if not is_unopened_copy(target) or (is_copied and Proof(source).is_recorded()):
+        return is_copied
+    _require_replaceable(target, selected_keys(source.read().values(), database))
+    return False
+
+
+def _is_copied(target: ImportTarget, switch: Switch) -> bool:
     """Returns whether at most the opening of the target is left. Raises AdminError if no step is safe."""
-    stages, is_closed = [_stage(info(each)) for each in target.primaries()], limit.is_closed()
+    stages, is_closed = [_stage(info(each)) for each in target.primaries()], switch.refresh()
     if is_closed and COPYING not in stages:
         return True
-    # While the source has our limit, only the end of the import leaves a shard without a stage.
-    if (is_closed or limit.may_be_closed) and not all(stages):
+    # While the source is closed for us, only the end of the import leaves a shard without a stage.
+    if (is_closed or switch.may_be_closed) and not all(stages):
         flaw = "another has lost its copy" if is_closed else "only some nodes of the source refuse writes"
         raise AdminError(f"an earlier run has opened a shard of the target, but {flaw}. {BY_HAND}")
     return False
@@ -57,7 +60,7 @@ def is_unopened_copy(target: ImportTarget) -> bool:
     return all(info(each, "cluster").get("import_stage") == COMPLETE for each in target.primaries())
 
 
-def require_replaceable(target: ImportTarget, source_keys: int) -> None:
+def _require_replaceable(target: ImportTarget, source_keys: int) -> None:
     """Keeps a source that has lost its data from replacing a complete copy, which may be the only one."""
     held = sum(key_count(info(each, "keyspace")) for each in target.primaries())
     if 2 * source_keys < held:
@@ -67,7 +70,7 @@ def require_replaceable(target: ImportTarget, source_keys: int) -> None:
         )
 
 
-def shortfall(source: SourceShards, target: ImportTarget, database: int | None) -> str:
+def shortfall(source: Source, target: ImportTarget, database: int | None) -> str:
     """Describes keys that an opened target lacks. Only the operator knows whether that is normal."""
     shards = [info(each, "default", "commandstats") for each in target.primaries()]
     opened = [each for each in shards if "import_stage" not in each]
@@ -89,7 +92,7 @@ def selected_keys(shards: Iterable[dict[str, str]], database: int | None) -> int
     )
 
 
-def check_sides(source: SourceShards, target: ImportTarget, limit: WriteLimit, database: int | None) -> None:
+def check_sides(source: Source, target: ImportTarget, switch: Switch, database: int | None) -> None:
     """Raises AdminError if the copy cannot succeed, and prints what the operator should know before it."""
     target.require_empty()
     for shard in target.shards():
@@ -97,17 +100,18 @@ def check_sides(source: SourceShards, target: ImportTarget, limit: WriteLimit, d
             raise AdminError(
                 f"the target has open slots, {show_ranges(shard.open_slots)}; run `starling fix`"
             )
-        reason = shortage(target.nodes.client(shard.primary), len(shard.replicas))
-        if reason and not target.nodes.is_managed:
+        # The autopilot may yet make any other member a replica.
+        others = len(target.nodes.addresses) - 1 if target.nodes.is_managed else len(shard.replicas)
+        if reason := shortage(target.nodes.client(shard.primary), others):
             raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
     has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
     statistics = [fields for _, fields in source.reachable("commandstats", "replication")]
     gains_slots = target.is_sharded and not has_slots
     for text in usage_warnings(statistics, target.primaries()[0], gains_slots=gains_slots):
         say(f"warning: {text}")
-    if obstacle := limit.obstacle():
+    if obstacle := switch.obstacle():
         say(f"warning: the switch will have to wait: {obstacle}")
-    if limit.is_closed_by_another:
+    if _refuses_writes(source) and not switch.may_be_closed:
         say("warning: the source already refuses writes. If it was imported before, its data may be outdated")
     shards = source.read().values()
     keys, selected = selected_keys(shards, None), selected_keys(shards, database)

@@ -8,7 +8,9 @@ from collections.abc import Iterable, Iterator
 from starling.tools.admin.client import Client, ServerError
 from starling.tools.admin.common.units import counted
 
-_BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel")
+_BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel", "_ft.")
+_OUR_OWN = ("ft.syndump", "ft.config")
+"""A backup or rehearsal runs these, and reports the synonyms and the dialect that it finds."""
 _NEED_DATABASES = ("move", "swapdb")
 
 
@@ -23,7 +25,11 @@ def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_s
                 counter[name.removeprefix("cmdstat_")] += int(value.split(",")[0].removeprefix("calls="))
     # A replica also counts the writes of its primary, so it adds only commands that no primary has run.
     calls.update({name: count for name, count in replica_calls.items() if not calls[name]})
-    names = [name for name, _ in (+calls).most_common() if not name.startswith(_BETWEEN_SERVERS)]
+    names = [
+        name
+        for name, _ in (+calls).most_common()
+        if not name.lower().startswith((*_BETWEEN_SERVERS, *_OUR_OWN))
+    ]
     [described] = target.pipeline([("COMMAND", "INFO", "ping", *names)])
     if isinstance(described, ServerError):
         yield f"cannot tell which of the source's commands the target has: {described}"
@@ -31,7 +37,7 @@ def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_s
     refused, limited = [], []
     for name, entry in zip(names, described[1:], strict=True):
         text = f"{name.replace('|', ' ').upper()} ({counted(calls[name], 'call')})"
-        if entry is None or (gains_slots and (name in _NEED_DATABASES or name.lower().startswith("ft."))):
+        if entry is None or (gains_slots and name in _NEED_DATABASES):
             refused.append(text)
         elif gains_slots and (name == "exec" or b"movablekeys" in entry[2] or entry[3] != entry[4]):
             limited.append(text)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, closing
+from contextlib import closing
 from typing import NamedTuple
 
 from rich.filesize import decimal
@@ -15,17 +15,19 @@ from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.admin.client import AdminError, Client, info, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.nodes.preflight import DeniedError, denials, require_size
-from starling.tools.backup.indexes import read_from_redis
-from starling.tools.backup.inputs import Inputs
+from starling.tools.backup.feed import Feed
+from starling.tools.backup.indexes import Requests, accepted, leave_out
+from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.backup.passes import Passes
 from starling.tools.backup.progress import Stage
+from starling.tools.backup.redis_indexes import RedisIndexes
 from starling.tools.backup.snapshot import Position
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
-from starling.tools.importing.feed import Feed
 from starling.tools.importing.indexes import IndexCopy
+from starling.tools.importing.options import ImportOptions
 from starling.tools.importing.routing import SELECT_ONE, StreamRouter
-from starling.tools.importing.source import SourceUnavailableError
+from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
 from starling.tools.output import out, say
@@ -50,24 +52,13 @@ class Snapshots(NamedTuple):
 
 
 class Copy:
-    """The caller puts a feed for the slots of each source shard into `feeds`, and may replace it later.
+    """The source puts a feed for the slots of each of its shards into `feeds`, and may replace it later."""
 
-    `blame` wraps the errors of the source. `forwards_functions` suits only one source and one target shard:
-    several sources would each send the same FUNCTION LOAD.
-    """
-
-    def __init__(
-        self,
-        target: ImportTarget,
-        database: int | None = None,
-        *,
-        blame: Callable[[], AbstractContextManager[None]],
-        forwards_functions: bool = False,
-    ) -> None:
+    def __init__(self, source: Source, target: ImportTarget, options: ImportOptions) -> None:
         self.feeds: dict[frozenset[int], Feed] = {}
-        self.indexes = IndexCopy()
-        self._target, self._database = target, database
-        self._blame, self._forwards_functions = blame, forwards_functions
+        self.indexes = IndexCopy(skips=options.skip_unsupported)
+        self._target, self._database = target, options.database
+        self._blame, self._forwards_functions = source.blamed, source.streams_functions
 
     def close(self) -> None:
         for feed in self.feeds.values():
@@ -84,9 +75,11 @@ class Copy:
         stage.detail = lambda: f"{decimal(inputs.done_bytes)}, {self.describe_lag()}"
         return stage
 
-    def receive(self) -> Snapshots:
-        """Waits for the snapshots that are yet to be copied, and checks that the target can hold them."""
-        feeds = {slots: feed for slots, feed in self.feeds.items() if not feed.is_copied}
+    def receive(self) -> Snapshots | None:
+        """Waits for any snapshots that are yet to be copied, and checks that the target can hold them."""
+        feeds = {slots: feed for slots, feed in self.feeds.items() if not feed.is_snapshot_released}
+        if not feeds:
+            return None
         with Stage(out, "receiving the snapshot") as stage, self._blame():
             stage.done_bytes = lambda: sum(feed.snapshot_bytes for feed in feeds.values())
             inputs = Inputs([feed.await_snapshot() for feed in feeds.values()], self._database)
@@ -106,10 +99,9 @@ class Copy:
             )
         self._check(survey, target)
         skipped = {name for file in inputs.files for name in file.rdb.skipped_modules}
-        for slots, feed in feeds.items():
-            if REDIS_MODULE_TYPE in skipped and self._decides_indexes(slots):
-                with self._blame(), closing(Client(feed.address, feed.access)) as client:
-                    survey.indexes = read_from_redis(client)
+        for file in inputs.files:
+            if self._decides_indexes(file.slots):
+                survey.indexes = self._check_indexes(feeds[file.slots], file, survey.indexes)
         if modules := sorted(skipped - {REDIS_MODULE_TYPE}):
             say(f"Skipping module data that belongs to no key: {', '.join(modules)}.")
         return Snapshots(feeds, inputs, survey, target)
@@ -117,6 +109,17 @@ class Copy:
     def _decides_indexes(self, slots: frozenset[int]) -> bool:
         """The owner of slot 0 has every change of the search indexes, which cover only database 0."""
         return 0 in slots and not self._database
+
+    def _check_indexes(self, feed: Feed, file: InputFile, requests: Requests) -> Requests:
+        """Returns the definitions to copy. `requests` are those that Starling has saved in the snapshots."""
+        if file.rdb.index_strings.found:
+            with self._blame(), closing(Client(feed.address, feed.access)) as client:
+                found = RedisIndexes(client, file.rdb.index_strings)
+            if found.is_denied:  # A source that becomes a replica would lose the only definitions.
+                raise AdminError("; ".join(found.gaps))
+            leave_out(found.gaps, skips=self.indexes.skips)
+            requests = found.requests
+        return accepted(self._target.primaries()[0], requests, skips=self.indexes.skips)
 
     def _check(self, survey: Survey, target: FrozenTarget) -> None:
         for keys in (survey.unsupported, survey.unfit):
@@ -155,7 +158,7 @@ class Copy:
         if any(map(self._decides_indexes, feeds)):
             self.indexes.replace(writers, survey.indexes)
         for feed in feeds.values():
-            feed.snapshot_copied()
+            feed.release_snapshot()
 
     def drain(self, ends: Mapping[frozenset[int], Position], writers: Writers) -> None:
         """Applies each stream exactly up to a position that its source has reported."""
@@ -170,7 +173,9 @@ class Copy:
                 indexes=self.indexes if self._decides_indexes(slots) else None,
             )
             while feed.offset < end.offset:
-                router.apply(feed.take(end))
+                with self._blame():
+                    writes = [*feed.take(end)]
+                router.apply(writes)
             if (feed.id, feed.offset) != end:
                 raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
 

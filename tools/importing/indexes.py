@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from starling.protocol.search_definitions import NO_DEFINITIONS, Definitions
 from starling.tools.admin.client import AdminError
-from starling.tools.backup.indexes import Requests, report_refusal
+from starling.tools.backup.indexes import Requests, describe_refusal, is_unknown_index, leave_out
 from starling.tools.importing.writer import Writers
 
-_ALREADY_APPLIED = ("already exists", "duplicate field", "unknown index name", "alias does not exist")
+_ALREADY_APPLIED = ("already exists", "duplicate field", "alias does not exist")
 """FT.INFO is read after the snapshot, so the stream can repeat a change that it has shown."""
+_SETS_ALIAS = (b"FT.ALIASADD", b"FT.ALIASUPDATE")
+_SPELLING = (b"FT.DICTADD", b"FT.DICTDEL")
+"""Dictionaries belong to no index, and change no search."""
 
 
 class IndexCopy:
-    """`names` has the indexes that this import has created."""
+    """`names` has the indexes that this import has created. A refusal stops it, unless it `skips` those."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, skips: bool) -> None:
+        self.skips = skips
         self.names: set[bytes] = set()
+        self._aliases: dict[bytes, bytes] = {}
+        self._dropped_by_alias: set[bytes] = set()
         self._held = NO_DEFINITIONS
 
     def replace(self, writers: Writers, requests: Requests) -> None:
@@ -45,14 +51,39 @@ class IndexCopy:
         self._held = wanted
 
     def apply(self, writers: Writers, request: list[bytes]) -> None:
+        command, name = request[:2]
+        if command in _SETS_ALIAS and request[-1] in self._dropped_by_alias:
+            self._undo_drop(writers, request[-1])
         error = writers.attempt(request)
-        if request[0] == b"FT.DROPINDEX":
-            self.names.discard(request[1])
-        elif error is None:
-            if request[0] == b"FT.CREATE":
-                self.names.add(request[1])
-        elif request[0] == b"FT.ALIASUPDATE":
-            writers.attempt([b"FT.ALIASDEL", request[1]])  # It must not lead to the previous index.
-            report_refusal(request, error)
-        elif not any(each in error.reply.lower() for each in _ALREADY_APPLIED):
-            report_refusal(request, error)
+        if error is None:
+            self._note(request)
+            return
+        if command == b"FT.ALIASUPDATE" and name in self._aliases:
+            self.apply(writers, [b"FT.ALIASDEL", name])  # It must not lead to the previous index.
+        if not is_unknown_index(error) and not any(each in error.reply.lower() for each in _ALREADY_APPLIED):
+            skips = self.skips or command in _SPELLING
+            leave_out([describe_refusal(request, error.reply, skips=skips)], skips=skips)
+
+    def _note(self, request: list[bytes]) -> None:
+        command, name = request[:2]
+        if command == b"FT.CREATE":
+            self.names.add(name)
+            self._dropped_by_alias.discard(name)
+        elif command == b"FT.DROPINDEX":
+            if name not in self.names:
+                self._dropped_by_alias.add(name := self._aliases.get(name, name))
+            self.names.discard(name)
+            self._aliases = {alias: each for alias, each in self._aliases.items() if each != name}
+        elif command in _SETS_ALIAS:
+            self._aliases[name] = request[-1]
+        elif command == b"FT.ALIASDEL":
+            self._aliases.pop(name, None)
+
+    def _undo_drop(self, writers: Writers, name: bytes) -> None:
+        """The source still has this index. So its drop went by an alias that led to another index then, and
+        had moved on by the time of FT.INFO.
+        """
+        self._dropped_by_alias.remove(name)
+        aliases = [[b"FT.ALIASADD", *each] for each in self._held.aliases.items() if each[1] == name]
+        for request in [*self._held.indexes.get(name, ()), *aliases]:
+            self.apply(writers, request)

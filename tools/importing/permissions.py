@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from starling.tools.admin.client import Client, ServerError
+from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, show
 from starling.tools.admin.nodes.preflight import Denial, denials
+from starling.tools.advice import with_own_flags
+from starling.tools.backup.snapshot import EXPORT_ADVICE
 
 _ADMIN = ("@all", "@admin", "@slow", "@dangerous")
 _CATEGORIES = {"CONFIG SET": _ADMIN, "REPLICAOF": _ADMIN, "CLIENT PAUSE": (*_ADMIN, "@connection")}
@@ -24,6 +26,23 @@ def source_denials(client: Client, login: Sequence[str], commands: Sequence[str]
         elif rules and not any(_allows(selector, name) for selector in rules.split(" (")):
             denied.append(Denial(name, by_acl=True))
     return denied
+
+
+def require_none_denied(denied: list[Denial], address: Address, access: Access, acl_rules: str) -> None:
+    """Raises AdminError with the other ways to move the data if the source has refused commands."""
+    if not denied:
+        return
+    source = with_own_flags(show(address), access.flags)
+    way = f"run `starling backup {source} DIR` and `starling restore TARGET DIR`"
+    if any(each.command == "PSYNC" or each == Denial("REPLCONF", by_acl=True) for each in denied):
+        way = EXPORT_ADVICE
+    acl = (
+        f". Or, if you can change its ACL, grant `{acl_rules}`" if all(each.by_acl for each in denied) else ""
+    )
+    raise AdminError(
+        f"the source {' and '.join(map(str, denied))}. "
+        f"To move its data anyway, stop the application's writes, then {way}{acl}"
+    )
 
 
 def _is_disabled(client: Client, command: str) -> bool:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import hashlib
 import tempfile
-from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from starling.tools.admin.client import Client, ServerError, info
 from starling.tools.admin.settings.state import read_shared_status
+from starling.tools.importing.source import Source
 
 COPYING_AGAIN = "The source may have taken writes since an earlier run made its copy, so it is copied again."
 _FIELDS = ("run_id", "master_replid", "cmdstat_config|set")
@@ -23,8 +23,10 @@ _FIELDS = ("run_id", "master_replid", "cmdstat_config|set")
 class Proof:
     """The present state of the source's closed primaries. Without its file, a copy counts as outdated."""
 
-    def __init__(self, primaries: Iterable[Client]) -> None:
-        self._digest = hashlib.sha256(repr(sorted(map(_state, primaries))).encode()).hexdigest()
+    def __init__(self, source: Source) -> None:
+        with source.blamed():
+            states = sorted(map(_state, source.primary_clients))
+        self._digest = hashlib.sha256(repr(states).encode()).hexdigest()
 
     @property
     def _path(self) -> Path:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from itertools import pairwise
 
 import starling.cluster.commands  # noqa: F401 - importing it registers all commands
+from starling.cluster.engine.peer_commands import translate
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
@@ -15,6 +16,8 @@ from starling.tools.admin.common.units import first_few
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.writer import Writers
 
+_NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"spublish"))
+"""Transactions need no atomicity here, because the target opens only at the end of the stream."""
 _OF_A_RESHARD = (b"restore-asking", b"trimslots", b"cluster")
 _KEYS_SHOWN = 5
 _NEEDS_ONE_SLOT = "whose keys are in different slots. On shards, the application must give them one hash tag"
@@ -57,6 +60,8 @@ class StreamRouter:
         """Raises AdminError at a write that the target cannot repeat."""
         for database, argv in writes:
             name = argv[0].lower()
+            if name in _NOT_DATA:
+                continue
             if name == b"function":
                 if self._forwards_functions:
                     self._add(0, 0, argv)
@@ -76,6 +81,8 @@ class StreamRouter:
                     self._indexes.replace(self._writers, [])
             elif name in (b"swapdb", b"move", b"copy") and (self._is_sharded or self._selected is not None):
                 self._between_databases(name, database, argv)
+            elif name == b"lset":
+                self._route(name, database, (translate(argv, (), 0) or [argv])[0])
             else:
                 self._route(name, database, argv)
         self._send()

@@ -62,6 +62,17 @@ class Sentinels:
             if master[b"runid"] != run_id or b"failover" in master[b"flags"] or b"o_down" in master[b"flags"]:
                 raise AdminError(f"the Sentinel {show(address)} is replacing the source, or has replaced it")
 
+    def suspicion(self) -> str:
+        """Names a Sentinel that may vote for a failover. One that has last seen the source as a replica can
+        count it as down before its next INFO.
+        """
+        for address, name in self.found:
+            with suppress(AdminError):
+                master = as_dict(self.call(address, "MASTER", name))
+                if b"s_down" in master[b"flags"] or master[b"role-reported"] != b"master":
+                    return f"{show(address)} does not see the source as a working primary"
+        return ""
+
     def rearm(self, report: Callable[[str], None]) -> None:
         for address, name in self.found:
             try:

@@ -2,28 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from threading import Event, Lock, Thread
 
 from starling.tools.admin.client import (
     Access,
     Address,
     AdminError,
-    Client,
-    Clients,
     UnreachableError,
     info,
-    key_count,
     show,
 )
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.nodes.topology import known_ids
-from starling.tools.backup import functions
+from starling.tools.backup.feed import Feed
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
-from starling.tools.importing.feed import Feed
 from starling.tools.importing.routing import ReshardError
-from starling.tools.importing.source import SourceUnavailableError, blamed, primary_of
+from starling.tools.importing.source import Source, SourceUnavailableError, primary_of
 from starling.tools.output import say
 
 RULES = "+info +psync +replconf +config +cluster|nodes +cluster|shards +function|list +acl|list"
@@ -32,26 +27,22 @@ _QUIET_TICKS = 10
 """While all streams flow, the layout is read only on every tenth tick, because that is costly."""
 
 
-class SourceShards:
-    """The source, where a standalone server and its replicas count as one shard.
-
-    `primaries` maps each shard's slots to its last known primary, and `node_ids` has the nodes by address.
-    `without_address` has the ids of the other nodes. A thread keeps these current, because a stream must
-    resume before the new primary's backlog overflows.
+class SourceShards(Source):
+    """A standalone server and its replicas count as one shard. `without_address` has the ids of the nodes
+    that `node_ids` lacks. A thread keeps the primaries current, because a stream must resume before the new
+    primary's backlog overflows.
     """
 
+    rules = RULES
+
     def __init__(self, entry: Address, access: Access) -> None:
-        self.primaries: dict[frozenset[int], Address] = {}
-        self.node_ids: dict[Address, str] = {entry: ""}
-        self.without_address: list[str] = []
         with self.blamed():
             self._nodes = Nodes(entry, access, say)
-        self.access = self._nodes.access
-        self.clients = Clients(self.access)
+        super().__init__(entry, self._nodes.access)
+        self.without_address: list[str] = []
         self.is_cluster, self.is_managed = self._nodes.is_cluster, self._nodes.is_managed
         self._reshard: ReshardError | None = None
         self._listed_primaries: set[Address] = set()
-        self._last_read: dict[frozenset[int], dict[str, str]] = {}
         self._feeds: dict[frozenset[int], Feed] = {}
         self._lock, self._is_closed = Lock(), Event()
         self._thread = Thread(target=self._watch, daemon=True)
@@ -61,17 +52,10 @@ class SourceShards:
         self._is_closed.set()
         self._thread.join()
         self._nodes.close()
-        self.clients.close()
+        super().close()
 
-    def blamed(self) -> AbstractContextManager[None]:
-        return blamed(RULES)
-
-    @property
-    def primary_clients(self) -> list[Client]:
-        return [self.clients[address] for address in self.primaries.values()]
-
-    def new_feed(self, slots: frozenset[int]) -> Feed:
-        feed = Feed(self.primaries[slots], self.access, lambda: self.primaries[slots])
+    def _new_feed(self, slots: frozenset[int]) -> Feed:
+        feed = super()._new_feed(slots)
         self._feeds = self._feeds | {slots: feed}
         return feed
 
@@ -84,7 +68,7 @@ class SourceShards:
                     self.refresh()
 
     def refresh(self) -> None:
-        """Raises SourceUnavailableError unless each shard has one primary, and AdminError after a reshard."""
+        """Raises AdminError after a reshard."""
         with self._lock, self.blamed():
             if self._reshard is None:
                 (self._read_cluster if self.is_cluster else self._read_servers)()
@@ -136,28 +120,6 @@ class SourceShards:
             )
         self.primaries = {ALL_SLOTS: primaries.popitem()[1]}
 
-    def read(self) -> dict[frozenset[int], dict[str, str]]:
-        """Returns the INFO of each primary, in which the numbers of keys belong to the replication offset."""
-        found = {}
-        with self.blamed():
-            for slots, address in self.primaries.items():
-                found[slots] = fields = info(
-                    self.clients[address], "server", "replication", "keyspace", "persistence"
-                )
-                if fields["role"] != "master" or fields["loading"] != "0":
-                    raise UnreachableError(f"{show(address)} is not a serving primary")
-                require_data(address, self._last_read.get(slots, fields), fields)
-        self._last_read = found
-        return found
-
-    def reachable(self, *sections: str) -> Iterator[tuple[Address, dict[str, str]]]:
-        """Yields the nodes that answer, with their INFO."""
-        for address in self.node_ids:
-            with suppress(SourceUnavailableError):
-                with self.blamed():
-                    fields = info(self.clients[address], *sections)
-                yield address, fields
-
     def require_same_primaries(
         self, expected: dict[frozenset[int], Address], addresses: list[Address]
     ) -> None:
@@ -170,23 +132,3 @@ class SourceShards:
             )
         if is_promoted or self.primaries != expected:
             raise SourceUnavailableError("the source has failed over")
-
-    def libraries(self) -> functions.Libraries:
-        """Returns the function libraries of all shards together."""
-        found: functions.Libraries = {}
-        with self.blamed():
-            for client in self.primary_clients:
-                for name, code in functions.installed(client).items():
-                    if found.setdefault(name, code) != code:
-                        # A new version reaches the shards one by one, so this may pass.
-                        raise UnreachableError(f"its shards have different versions of the library '{name}'")
-        return found
-
-
-def require_data(address: Address, before: dict[str, str], now: dict[str, str]) -> None:
-    """Keeps a shard that has lost its data from replacing the target's copy, which may be the only one."""
-    is_continued = before["run_id"] == now["run_id"] or before["master_replid"] == now["master_replid2"]
-    if not is_continued and 2 * key_count(now) < key_count(before):
-        raise AdminError(
-            f"{show(address)} has restarted with only {key_count(now):,} of its {key_count(before):,} keys"
-        )

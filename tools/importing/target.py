@@ -13,7 +13,6 @@ from starling.tools.backup import functions
 from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
 from starling.tools.output import say
 
-_ATTEMPTS = 5
 _COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
 
 
@@ -22,7 +21,6 @@ class ImportTarget:
 
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
-        self.failures = 0
         self.is_source_open: Callable[[], bool] = lambda: False
         """While the source accepts writes, a wait for the target's replicas has no limit."""
         entry = nodes.client(nodes.entry)
@@ -51,6 +49,11 @@ class ImportTarget:
     def primaries(self) -> list[Client]:
         return [self.nodes.client(shard.primary) for shard in self.shards()]
 
+    def members(self) -> list[Client]:
+        return [
+            self.nodes.client(node) for shard in self.shards() for node in (shard.primary, *shard.replicas)
+        ]
+
     def check_commands(self, *more: str) -> None:
         for primary in self.primaries():
             require_commands(primary, [*_COMMANDS, *more])
@@ -67,19 +70,3 @@ class ImportTarget:
                 other = "search indexes" if has_indexes else "function libraries"
                 what = counted(key_count(fields), "key") if key_count(fields) else other
                 raise AdminError(f"the target is not empty: {show(primary.address)} has {what}")
-
-    def despite_failovers(self, attempt: Callable[[], None]) -> None:
-        """Repeats an attempt after a failure of the target. A successor may lack any part of the last
-        commands, which cannot be sent twice, so each attempt copies everything again.
-        """
-        while True:
-            try:
-                attempt()
-                return
-            except AdminError as error:
-                if not retry.is_transient(error):
-                    raise
-                self.failures += 1
-                if self.failures == _ATTEMPTS:
-                    raise AdminError(f"gave up after {_ATTEMPTS} failures of the target: {error}") from error
-                say(f"Trying again, because the target has failed: {error}")

@@ -10,13 +10,22 @@ from contextlib import closing
 from threading import RLock
 
 from starling.protocol.keyslot import key_slot
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.tools.admin.client import Client, ServerError, as_dict, info
 from starling.tools.admin.members.form import view
+from tests.support.rdb_files import DatabaseRecord, encode_file
 
 FAR_MS = 4_000_000_000_000
 LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"
 COMMAND = (sys.executable, "-m", "starling.tools.cli")
 TIMEOUT_S = 120.0
+
+
+def write_rdb(path, *keys, libraries=()):
+    """Writes an RDB file from (database, key, record[, expiry]) tuples."""
+    databases = [DatabaseRecord(key[0], 1, 0, [KeyRecord(*key)]) for key in keys]
+    path.write_bytes(b"".join(encode_file(databases, {}, [code.encode() for code in libraries])))
+    return path
 
 
 def connect(port):

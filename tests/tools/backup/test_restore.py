@@ -15,7 +15,6 @@ import pytest
 from rich.console import Console
 
 from starling.protocol.keyslot import key_slot
-from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord
 from starling.tools.admin.members.form import view
 from starling.tools.admin.migration import retry
@@ -23,7 +22,6 @@ from starling.tools.backup import passes, progress
 from starling.tools.backup.passes import Passes
 from starling.tools.backup.router import Router
 from starling.tools.backup.subcommands import RESTORE_RULES
-from tests.support.rdb_files import DatabaseRecord, encode_file
 from tests.support.waiting import until
 from tests.tools.backup.helpers import (
     COMMAND,
@@ -38,16 +36,10 @@ from tests.tools.backup.helpers import (
     fill,
     ports,
     stream,
+    write_rdb,
 )
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
-
-
-def write_rdb(path, *keys, libraries=()):
-    """Writes an RDB file from (database, key, record[, expiry]) tuples."""
-    databases = [DatabaseRecord(key[0], 1, 0, [KeyRecord(*key)]) for key in keys]
-    path.write_bytes(b"".join(encode_file(databases, {}, [code.encode() for code in libraries])))
-    return path
 
 
 def saved(source):

@@ -11,7 +11,7 @@ from starling.testing import Cluster
 from starling.tools.admin.client import NO_AUTH, Client, UnreachableError, info, show
 from starling.tools.admin.settings.change import Changes
 from starling.tools.backup.layout import Nodes
-from starling.tools.importing.source import Source, SourceUnavailableError
+from starling.tools.importing.entry import find_entry
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST, Side, key_in, redis_cluster
@@ -158,12 +158,13 @@ def test_nodes_without_an_address_are_named_before_the_copy(launch, new, starlin
     assert ":0 " not in output
 
 
-def test_the_server_that_is_fenced_is_the_one_that_was_inspected(launch, route):
+def test_the_server_that_is_demoted_is_the_one_that_was_inspected(launch, route):
     ours, bystander = launch(REDIS_7_0), launch(REDIS_7_0)
-    with closing(Source((HOST, ours.port), NO_AUTH, None)) as source:
-        source.inspect()
-        route(source.client.address, bystander)
-        source.client.close()
-        with pytest.raises(SourceUnavailableError, match="different replication id"):
-            source.call("REPLICAOF", "NO", "ONE")
+    address, access, _ = find_entry((HOST, ours.port), NO_AUTH, None)
+    route(address, bystander)
+    with (
+        closing(Client(address, access)) as client,
+        pytest.raises(UnreachableError, match="different replication id"),
+    ):
+        client.call("REPLICAOF", "NO", "ONE")
     assert_untouched(bystander)

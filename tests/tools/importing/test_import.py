@@ -4,12 +4,16 @@ STARLING_IMPORT_KEYS=1000000 also runs a large import under a writer, and shows 
 """
 
 import os
+import re
+import signal
 import subprocess
 import sys
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from random import Random
 from time import monotonic
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -26,7 +30,8 @@ from starling.tools.admin.client import (
 )
 from starling.tools.backup.subcommands import IMPORT_RULES
 from starling.tools.cli import main
-from starling.tools.importing import run, source
+from starling.tools.importing import demotion, driver, one_server
+from starling.tools.importing.sentinels import Sentinels
 from starling.tools.up.ports import free_port
 from tests.peers.content import assert_equal
 from tests.peers.workloads import fill, newer_writes
@@ -155,7 +160,8 @@ def test_unfit_sides_are_refused(old, launch, target, starling):
     assert "unsharded" in starling("import", old.address, replica.address, "--yes", code=1)
     assert "--yes" in starling("import", old.address, target.address, code=1)
     hosted = launch(REDIS_7_0, config='rename-command REPLICAOF ""')
-    assert "does not allow REPLICAOF" in starling("import", hosted.address, target.address, code=1)
+    for flags in ([], ["--rehearse"]):
+        assert "not allow REPLICAOF" in starling("import", hosted.address, target.address, *flags, code=1)
     old.run("ACL SETUSER weak on >w &* +@all -replicaof")
     assert "does not allow REPLICAOF" in starling(
         "import", f"redis://weak:w@{old.address}", target.address, code=1
@@ -166,26 +172,8 @@ def test_unfit_sides_are_refused(old, launch, target, starling):
     assert target.accepts_writes()
 
 
-@pytest.mark.parametrize(
-    "step",
-    ["CLIENT PAUSE", "CONFIG REWRITE", "CLUSTER IMPORT COMPLETE", "CLUSTER IMPORT END", "CLIENT UNPAUSE"],
-)
-@pytest.mark.ci_cases(2)
-def test_a_killed_tool_can_be_run_again(step, old, target, starling):
-    args = ["import", old.address, target.address, "--yes"]
-    assert subprocess.run([sys.executable, "-c", KILLED_AT, step, *args], timeout=120).returncode == -9
-    old.run("CLIENT UNPAUSE")
-    assert accepts_writes(old.port) == (step == "CLIENT PAUSE")
-    assert target.accepts_writes() == (step == "CLIENT UNPAUSE")
-    assert ("run it again" in " ".join(starling("status", target.address).split())) != target.accepts_writes()
-    starling(*args)
-    assert "refuses writes" not in starling("status", target.address)
-    assert target.admin().call("LRANGE", "list", 0, -1) == [b"a", b"b"]
-    assert old.do("SET", "a", "2").startswith(b"-READONLY")
-
-
 def test_a_write_after_an_expired_pause_arrives(old, target, starling, before, monkeypatch):
-    monkeypatch.setattr(run, "PAUSE_MS", 1)
+    monkeypatch.setattr(demotion, "PAUSE_MS", 1)
     before("CONFIG SET replica-read-only", lambda: old.run("SET late 1"))
     starling("import", old.address, target.address, "--yes")
     assert target.admin().call("GET", "late") == b"1"
@@ -230,21 +218,21 @@ def test_the_source_is_killed_before_and_after_the_switch(old, target, starling,
 
 def test_the_target_keeps_its_copy_if_the_source_dies_in_the_switch(old, target, starling, before):
     before("CONFIG REWRITE", old.kill)
-    starling("import", old.address, target.address, "--yes", code=3)
+    starling("import", old.address, target.address, "--yes", "--timeout", "0", code=3)
     assert target.admin().call_all([("CLUSTER", "IMPORT", "END", "FORCE"), ("INCR", "a")]) == [b"OK", 2]
 
 
 def test_a_refused_way_back_is_reported(old, launch, target, starling, monkeypatch):
-    monkeypatch.setattr(run, "_WAY_BACK_S", 1)
+    monkeypatch.setattr(demotion, "_WAY_BACK_S", 1)
     closed = launch(REDIS_7_0, config="requirepass unknown")
     output = starling("import", old.address, target.address, "--yes", "--replicate-from", closed.address)
     assert "no way back" in output
     assert not accepts_writes(old.port)
 
 
-def test_sentinels_do_not_promote_a_replica_of_the_source(
-    old, launch, start, target, starling, before, tmp_path
-):
+@pytest.fixture
+def watched(old, launch, start, tmp_path):
+    """A replica of `old`, and two Sentinels."""
     replica, ports = launch(REDIS_7_0, config=""), [free_port(), free_port()]
     replica.replicate(old)
     with ExitStack() as stack:
@@ -260,19 +248,103 @@ def test_sentinels_do_not_promote_a_replica_of_the_source(
             with suppress(AdminError):
                 return {as_dict(each.call("SENTINEL", "MASTER", "app"))[name] for each in sentinels}
 
+        def await_down(after_ms):
+            for each in sentinels:
+                each.call("SENTINEL", "SET", "app", "down-after-milliseconds", after_ms)
+            until("the source to be down", lambda: all(b"s_down" in each for each in states(b"flags")), 90)
+
         until("the Sentinels", lambda: states(b"num-other-sentinels") == {b"1"})
-        args = ["import", f"redis://:s@{HOST}:{ports[0]}", target.address, "--yes"]
-        before("CLIENT PAUSE", lambda: old.run("DEBUG POPULATE 1"))
-        starling(*args, code=3)
-        assert states(b"quorum") == {b"1"}
+        url = f"redis://:s@{HOST}:{ports[0]}"
+        yield SimpleNamespace(replica=replica, url=url, states=states, await_down=await_down)
+
+
+def test_sentinels_do_not_promote_a_replica_of_the_source(old, watched, target, starling, before):
+    args, states = ["import", watched.url, target.address, "--yes"], watched.states
+    before("CLIENT PAUSE", lambda: old.run("DEBUG POPULATE 1"))
+    starling(*args, code=3)
+    assert states(b"quorum") == {b"1"}
+
+    subprocess.run([sys.executable, "-c", KILLED_AT, "CONFIG REWRITE", *args], check=False)
+    assert states(b"quorum") == {b"1001"}
+    before("CLIENT NO-TOUCH ON", partial(signal.raise_signal, signal.SIGTERM))
+    assert "The import can be run again" in starling(*args, code=130)
+    assert states(b"quorum") == {b"1"} and accepts_writes(old.port)
+
+    before("CLIENT PAUSE", lambda: starling(*args, "--rehearse", code=1))
+    starling(*args)
+    old.kill()
+    watched.await_down(100)
+    assert not any(b"o_down" in flags for flags in states(b"flags"))
+    assert states(b"quorum") == {b"1001"}
+    assert not accepts_writes(watched.replica.port)
+
+
+@pytest.mark.release
+def test_sentinels_do_not_fail_over_a_source_that_is_reopened(old, watched, target, starling):
+    """They count a primary as down once it has been a replica for 20 s."""
+    args = ["import", watched.url, target.address, "--yes"]
+    subprocess.run([sys.executable, "-c", KILLED_AT, "CLUSTER IMPORT COMPLETE", *args], check=False)
+    watched.await_down(2000)
+    starling(*args)
+    assert watched.states(b"config-epoch") == {b"0"}
+    assert_switched(old, target)
+
+
+@pytest.mark.release
+def test_the_quorum_stays_raised_until_sentinels_see_the_source_as_a_primary(old, watched, target, starling):
+    args, rearm, roles = ["import", watched.url, target.address, "--yes"], Sentinels.rearm, set()
+    subprocess.run([sys.executable, "-c", KILLED_AT, "CLUSTER IMPORT COMPLETE", *args], check=False)
+    until("the Sentinels' next INFO", lambda: watched.states(b"role-reported") == {b"slave"})
+
+    def observed(*arguments):
+        roles.update(watched.states(b"role-reported"))
+        rearm(*arguments)
+
+    with patch.object(Sentinels, "rearm", observed):
         starling(*args)
-        old.kill()
-        for each in sentinels:
-            each.call("SENTINEL", "SET", "app", "down-after-milliseconds", "100")
-        until("the source to be down", lambda: all(b"s_down" in flags for flags in states(b"flags")))
-        assert not any(b"o_down" in flags for flags in states(b"flags"))
-        assert states(b"quorum") == {b"1001"}
-        assert not accepts_writes(replica.port)
+    assert roles == {b"master"}
+    assert_switched(old, target)
+
+
+def test_the_quorum_stays_raised_if_another_run_switches_during_the_wait(old, watched, target, starling):
+    args = ["import", watched.url, target.address, "--yes"]
+    subprocess.run([sys.executable, "-c", KILLED_AT, "CLUSTER IMPORT COMPLETE", *args], check=False)
+    other_runs = [[sys.executable, "-c", KILLED_AT, "NO COMMAND", *args]]
+
+    def suspicion(_sentinels):
+        while other_runs:
+            subprocess.run(other_runs.pop(), check=True)
+        return ""
+
+    with patch.object(Sentinels, "suspicion", suspicion):
+        main(args)
+    assert not other_runs and watched.states(b"quorum") == {b"1001"}
+    assert_switched(old, target)
+
+
+def test_a_source_that_restarts_in_the_switch_does_not_replace_the_copy(
+    old, watched, target, starling, before, monkeypatch
+):
+    old.run("SAVE", "SET a 2")
+    before("CONFIG REWRITE", old.kill)
+    monkeypatch.setattr(driver, "say", lambda text: "Waiting for the source" in text and old.start())
+    output = starling("import", watched.url, target.address, "--yes", code=3)
+    assert "restarted during the switch" in output and "Choosing a side" in output
+    assert target.admin().call("GET", "a") == b"2"
+    assert watched.states(b"quorum") == {b"1"}
+
+
+def test_a_target_that_takes_a_key_before_the_copy_stays_as_it_is(old, target, starling, before):
+    before("REPLCONF capa", lambda: target.admin().call("SET", "mine", 1))
+    assert "not empty" in starling("import", old.address, target.address, "--yes", code=1)
+    assert target.accepts_writes()
+
+
+def test_a_second_run_saves_the_role_of_the_source(old, target, starling):
+    starling("import", old.address, target.address, "--yes")
+    old.config.write_text(re.sub("replicaof .*", "", old.config.read_text()))
+    starling("import", old.address, target.address, "--yes", "--rewrite-config")
+    assert "replicaof" in old.config.read_text()
 
 
 def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
@@ -283,7 +355,7 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
         tls, port, primary = target.tls, free_port(), target.admin()
         directives = tls.options(port) | {"tls-replication": "no", "tls-cluster": "no"}
         old = launch(REDIS_7_0, config="".join(f"{name} {value}\n" for name, value in directives.items()))
-        old.run("SET a 1", f"ACL SETUSER old on >one {source.RULES}", "CONFIG SET requirepass other")
+        old.run("SET a 1", f"ACL SETUSER old on >one {one_server.RULES}", "CONFIG SET requirepass other")
         # A user that was created for release 1.1 lacks the last two commands.
         rules = f"{IMPORT_RULES} -cluster|migration -cluster|myshardid"
         primary.call("ACL", "SETUSER", "new", "on", ">two", *rules.split())

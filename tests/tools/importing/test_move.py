@@ -1,5 +1,6 @@
 """Imports real clusters and servers into real shards, with faults at each step."""
 
+import io
 import os
 import pty
 import re
@@ -401,7 +402,7 @@ def test_starling_clusters_move_in_both_directions(new, move, starling, tmp_path
         assert old.content() == expected
 
 
-def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
+def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path, monkeypatch):
     with Cluster(tmp_path / "target", replicas=0, write_acks=0, tls=True, password="other") as target:
         tls, port, new = target.tls, free_port(), Side(target.nodes, target.access)
         directives = tls.options(port) | {"cluster-enabled": "yes", "cluster-announce-ip": HOST}
@@ -414,6 +415,9 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
         args = [f"rediss://old:one@{HOST}:{port}?{files}", new.address, "--user", "new", "-a", "two"]
         assert "does not allow CONFIG SET" in starling("import", *args, *tls.cli_args(), code=1)
         old.run("ACL SETUSER old +config")
-        starling("import", *args, "--yes", *tls.cli_args())
+        way_back = starling("import", *args, "--yes", *tls.cli_args()).out.splitlines()[-1]
         assert new.run("INCR a") == 2
         assert old.do("INCR", "a").startswith(b"-NOREPLICAS")
+        monkeypatch.setattr(sys, "stdin", io.StringIO("one\n"))
+        starling(*shlex.split(way_back)[1:])
+        assert old.do("INCR", "a") == b":2\r\n"

@@ -10,11 +10,11 @@ import pytest
 
 from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.backup.duplicates import Duplicates
+from starling.tools.backup.feed import Feed
 from starling.tools.backup.rdb_file import RdbFile
 from starling.tools.backup.snapshot import Position
-from starling.tools.importing.feed import Feed
+from starling.tools.backup.spool import BLOCK_BYTES, Spool
 from starling.tools.importing.source import SourceUnavailableError
-from starling.tools.importing.spool import BLOCK_BYTES, Spool
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST
@@ -73,7 +73,7 @@ def test_a_feed_that_always_lags_keeps_only_its_lag(old, files):
             end = Position(feed.id, int(old.info("replication", "master_repl_offset")))
             until("the stream", lambda end=end: feed.offset + feed.lag_bytes >= end.offset)
             while feed.lag_bytes > 2_100_000:
-                keys += [int(argv[1]) for _, argv in feed.take(end)]
+                keys += [int(argv[1]) for _, argv in feed.take(end) if argv[0] == b"SET"]
         assert keys == [*range(20)]
         assert size(files) < 3_500_000
 

@@ -1,5 +1,6 @@
 """An import outlasts slow replicas of the target, and outages of the source."""
 
+import re
 from dataclasses import replace
 from functools import partial
 from io import StringIO
@@ -8,9 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from starling.testing import Cluster
+from starling.tools.admin.client import info
 from starling.tools.admin.common import waiting
-from starling.tools.importing import copying, move, outages, writer
-from tests.support.server_process import REDIS_7_0
+from starling.tools.backup import index_builds
+from starling.tools.importing import copying, driver, options, question, writer
+from tests.support.server_process import REDIS_7_0, STARLING
 from tests.tools.importing.sides import Side
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("import_waits"), pytest.mark.timeout(120)]
@@ -101,9 +104,9 @@ def test_the_question_outlasts_a_lagging_replica(old, new, run, replica, monkeyp
         seen.append(int(new.run("GET a")))
         return True
 
-    seen, options = [], move.MoveOptions
-    monkeypatch.setattr(move, "MoveOptions", lambda *args: replace(options(*args), yes=False))
-    monkeypatch.setattr(move, "_follow_until_input", answer)
+    seen, flags = [], options.ImportOptions
+    monkeypatch.setattr(options, "ImportOptions", lambda *args: replace(flags(*args), yes=False))
+    monkeypatch.setattr(question, "_follow_until_input", answer)
     monkeypatch.setattr("sys.stdin", StringIO("y\n" * 20))
     assert "Cannot switch yet: a replica of" in run(*BY_LIMIT)
     assert seen[:2] == [2, 3]
@@ -115,7 +118,7 @@ def test_a_replica_that_lags_in_the_switch_reopens_the_source(old, new, run, rep
             assert old.run("INCR a") == b":3\r\n"
             replica.resume()
 
-    monkeypatch.setattr(move, "say", say)
+    monkeypatch.setattr(driver, "say", say)
     before("CONFIG SET min-replicas-to-write", lambda: (replica.pause(), old.run("INCR a")))
     run(*BY_LIMIT)
     assert new.run("INCR a") == 4
@@ -141,7 +144,7 @@ def test_a_broken_link_to_a_whole_server_is_resumed(old, new, run, after_copy):
 
 def test_a_whole_server_may_restart(old, new, run, after_copy, on_messages):
     after_copy(lambda: (old.run("INCR a"), old.save(), old.kill()))
-    on_messages(outages, old.start)
+    on_messages(driver, old.start)
     run()
     assert new.run("INCR a") == 3
 
@@ -213,3 +216,31 @@ def test_the_switch_waits_for_the_replicas_that_writes_need(flags, old, new, run
     after_copy(fail)
     assert "Trying again" not in run(*flags)
     assert new.run("INCR a") == 4
+
+
+def test_a_replica_that_missed_the_first_wait_for_builds_is_waited_for(run, monkeypatch):
+    answers = [{}, {("replica", 1): 50}, {}]
+    monkeypatch.setattr(index_builds, "running_builds", lambda _: answers.pop(0))
+    run()
+    assert not answers
+
+
+@both_switches
+@pytest.mark.ci_cases(1)
+def test_the_source_closes_only_once_all_nodes_have_built_the_indexes(
+    flags, cluster, new, launch, starling, before
+):
+    old, building = launch(STARLING, "--repl-diskless-sync-delay", "0", config=""), []
+    old.run("FT.CREATE i SCHEMA t TEXT")
+    texts = (b" ".join(b"w%d" % (number * each % 9000) for each in range(60)) for number in range(2500))
+    old.client.pipeline([[b"HSET", b"%d" % number, b"t", text] for number, text in enumerate(texts)])
+    args = "import", old.address, new.address, *flags
+    assert re.search(r"Building the search indexes took [\d.]+ s", starling(*args, "--rehearse"))
+
+    def look():
+        building.extend(info(each.admin, "modules")["search_indexes_building"] for each in cluster.nodes)
+
+    before("CONFIG SET min-replicas-to-write" if flags else "CLIENT PAUSE", look)
+    starling(*args, "--yes")
+    assert building == ["0"] * len(cluster.nodes)
+    assert new.run("FT.SEARCH i w0 LIMIT 0 0") == [2500]

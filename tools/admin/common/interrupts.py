@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from threading import current_thread, main_thread
 
 from starling.tools.admin.common.waiting import WaitTimeoutError
@@ -53,3 +53,8 @@ def handled(numbers: Iterable[int], handler: Callable[[int], None], *, force: bo
     finally:
         for number, old in before.items():
             signal.signal(number, old)
+
+
+def sigterm_as_interrupt() -> AbstractContextManager[None]:
+    """Makes SIGTERM clean up and report like Ctrl-C."""
+    return handled([signal.SIGTERM], lambda number: signal.default_int_handler(number, None), force=True)

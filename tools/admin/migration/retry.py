@@ -71,6 +71,11 @@ def is_transient(error: AdminError) -> bool:
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
 
 
+def is_unavailable(error: AdminError) -> bool:
+    """Like is_transient(), for a server that we sync from, which may have become a replica without a link."""
+    return is_transient(error) or (isinstance(error, ServerError) and error.code == "NOMASTERLINK")
+
+
 def await_target(step: Callable[[], _T], report: Callable[[str], None]) -> _T:
     """Runs a step of a restore or import, repeating it while it fails for a transient reason."""
     results: list[_T] = []

@@ -27,14 +27,15 @@ class Spool:
         self._file.close()
 
     def append(self, data: bytes) -> None:
-        while data:
+        rest = memoryview(data)
+        while rest:
             index, at = divmod(self._start + self.size, BLOCK_BYTES)
             if index == len(self._blocks):
                 self._blocks.append(heappop(self._free) if self._free else index)
             size = os.pwrite(
-                self._file.fileno(), data[: BLOCK_BYTES - at], self._blocks[-1] * BLOCK_BYTES + at
+                self._file.fileno(), rest[: BLOCK_BYTES - at], self._blocks[-1] * BLOCK_BYTES + at
             )
-            self.size, data = self.size + size, data[size:]
+            self.size, rest = self.size + size, rest[size:]
 
     def take(self, limit: int) -> bytes:
         """Removes and returns up to `limit` of the oldest bytes."""

@@ -1,4 +1,7 @@
-"""Receives the snapshot and replication stream of one source shard, as a replica does."""
+"""Receives the snapshot and replication stream of one source shard, as a replica does.
+
+It leaves all decisions about the commands to its caller.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +10,15 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from threading import Condition, Event, Thread
 
-from starling.cluster.engine.peer_commands import translate
 from starling.protocol.psync import CommandStream, PsyncError
 from starling.tools.admin.client import Access, Address, AdminError, UnreachableError, show
+from starling.tools.admin.migration.retry import is_unavailable
 from starling.tools.backup.snapshot import Position, SnapshotConnection
+from starling.tools.backup.spool import Spool
 from starling.tools.backup.temporary import TemporarySpaceError, discard, temporary_space
-from starling.tools.importing.source import SourceUnavailableError, is_unavailable
-from starling.tools.importing.spool import Spool
 
 _READ_BYTES = 128 << 10
 _WAIT_S = 0.05
-_NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"spublish"))
-"""Transactions need no atomicity here, because the target opens only at the end of the stream."""
 
 
 class Feed:
@@ -28,22 +28,14 @@ class Feed:
     not drop the connection for exceeding its output buffer limit while the snapshot is being written.
 
     With `locate`, which returns the shard's current primary, that thread resumes a broken stream by PSYNC.
-    With `keeps_id`, it does not follow the stream into a new history, as after a failover.
     `error` is set when the feed has ended for good.
     """
 
-    def __init__(
-        self,
-        address: Address,
-        access: Access,
-        locate: Callable[[], Address] | None = None,
-        *,
-        keeps_id: bool = False,
-    ) -> None:
+    def __init__(self, address: Address, access: Access, locate: Callable[[], Address] | None = None) -> None:
         self.id, self.offset, self.snapshot_bytes = "", 0, 0
         self.error: Exception | None = None
-        self.is_streaming = self.is_copied = False
-        self.access, self._locate, self._keeps_id = access, locate, keeps_id
+        self.is_streaming = False
+        self.access, self._locate = access, locate
         self._connection = SnapshotConnection(address, access)
         with temporary_space("the source's snapshot"):
             self._snapshot, self._spool = tempfile.TemporaryFile(), Spool()  # noqa: SIM115
@@ -74,13 +66,16 @@ class Feed:
                 raise self.error
         return Path(f"/dev/fd/{self._snapshot.fileno()}")
 
-    def snapshot_copied(self) -> None:
-        self.is_copied = True
+    @property
+    def is_snapshot_released(self) -> bool:
+        return self._snapshot.closed
+
+    def release_snapshot(self) -> None:
         self._snapshot.close()
 
     def _tick(self) -> None:
         if self._is_closed.is_set():
-            raise AdminError("the import has ended")
+            raise AdminError("the feed was closed")
         if self._locate is not None and self._locate() != self.address:
             raise UnreachableError(f"{show(self.address)} is no longer a primary")
 
@@ -130,25 +125,22 @@ class Feed:
                 if not is_unavailable(error):
                     raise
                 continue
-            if new_id is None or (self._keeps_id and new_id != self.id):
+            if new_id is None:
                 raise UnreachableError(f"{show(self.address)} cannot continue the replication stream")
             self.id, self.is_streaming = new_id, True
             return
-        raise AdminError("the import has ended")
+        raise AdminError("the feed was closed")
 
     def take(self, end: Position) -> Iterator[tuple[int, list[bytes]]]:
-        """Yields the next writes before `end`, each with its database, if any arrive soon."""
+        """Yields the next commands before `end`, each with its database, if any arrive soon."""
         self._parser.feed(self._next_bytes(end))
         try:
             while (found := self._parser.next()) is not None:
                 argv, raw = found
                 self.offset += len(raw)
-                name = argv[0].lower() if argv else b"ping"
-                if name == b"select":
+                if argv and argv[0].lower() == b"select":
                     self._database = int(argv[1])
-                elif name == b"lset":
-                    yield self._database, (translate(argv, (), 0) or [argv])[0]
-                elif name not in _NOT_DATA:
+                elif argv:
                     yield self._database, argv
         except PsyncError as error:
             raise AdminError(f"the source's replication stream is invalid: {error}") from error
@@ -159,7 +151,7 @@ class Feed:
             if isinstance(self.error, TemporarySpaceError):
                 raise self.error
             if self.id != end.id or not (has_data or self.is_streaming):
-                raise SourceUnavailableError(str(self.error or f"the link to {show(self.address)} broke"))
+                raise UnreachableError(str(self.error or f"the link to {show(self.address)} broke"))
             data = self._spool.take(min(_READ_BYTES, end.offset - self._read_offset))
             self._read_offset += len(data)
             return data
