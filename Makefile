@@ -48,9 +48,9 @@ wheels:
 	done
 	@ls dist/*.whl
 
-# Installs the newer Redis and Valkey releases that tests compare Starling with. Needs micromamba.
+# Installs the newer Redis and Valkey releases that tests compare Starling with, and an S3 server. Needs micromamba.
 export STARLING_PEERS ?= $(HOME)/.cache/starling/peers
-peers: $(addprefix $(STARLING_PEERS)/,redis-7.2 redis-7.4 redis-8.8 valkey-9.1)
+peers: $(addprefix $(STARLING_PEERS)/,redis-7.2 redis-7.4 redis-8.8 valkey-9.1 seaweedfs) ## Install Redis, Valkey and an S3 server for the tests; needs micromamba
 
 $(STARLING_PEERS)/%:
 	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst -,-server=,$*) \

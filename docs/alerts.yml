@@ -88,6 +88,10 @@ groups:
         expr: >-
           redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
           or (redis_aof_last_bgrewrite_status == 0 and redis_aof_enabled == 1)
+      - alert: ArchiveBehind  # the archiver has died, or cannot reach the storage or a shard
+        expr: min(starling_archive_lag_seconds) > max(starling_archive_max_lag_seconds)
+        for: 1m
+        annotations: {findings: archive-behind}
       - alert: NodeSick
         expr: starling_node_sick == 1
         annotations: {findings: sick-primary sick-node}

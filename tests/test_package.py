@@ -239,7 +239,7 @@ def test_a_plain_installation_has_every_library_that_the_code_imports() -> None:
     needed = {distributions[name][0].lower().replace("_", "-") for name in libraries}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     declared = {re.split("[<>=]", each)[0] for each in project["dependencies"]}
-    assert needed - declared == {"matplotlib", "pytest"}  # For plots and the pytest plugin.
+    assert needed - declared == {"matplotlib", "obstore", "pytest"}  # The extras have them.
 
 
 @pytest.mark.parametrize(("machine", "is_allowed"), [("x86_64", False), ("arm64", True)])

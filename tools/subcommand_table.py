@@ -55,7 +55,8 @@ GROUPS = {
     ),
     "Back up and move data": (
         Subcommand("backup", _BACKUP, "Back up a cluster or server."),
-        Subcommand("restore", _BACKUP, "Load a backup or RDB files into a running cluster."),
+        Subcommand("archive", "archive.subcommands", "Back up continuously, for a restore to any second."),
+        Subcommand("restore", _BACKUP, "Load a backup, an archive or RDB files into a cluster."),
         Subcommand("import", _BACKUP, "Move in the data of a running cluster or server."),
         Subcommand("check-aof", "check_files", "Check or repair an append only file, like redis-check-aof."),
         Subcommand("check-rdb", "check_files", "Check an RDB file, like redis-check-rdb."),
@@ -69,6 +70,6 @@ GROUPS = {
 SUBCOMMANDS = {each.name: each for group in GROUPS.values() for each in group}
 CONNECTING = {
     *(name for name, each in SUBCOMMANDS.items() if each.module in (_ADMIN, _AUTOPILOT, _BACKUP, _SETTINGS)),
-    *("top", "dashboard", "chaos"),
+    *("top", "dashboard", "chaos", "archive"),
 }
 """The subcommands that take the connection flags."""

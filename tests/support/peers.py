@@ -27,11 +27,15 @@ def peer_program(peer: str, program: str = "server") -> str:
 
     Skips the test if the peer is not installed, or fails it if STARLING_REQUIRE_PEERS=1.
     """
-    path = FOLDER / peer / "bin" / f"{peer.partition('-')[0]}-{program}"
+    return installed_program(peer, f"{peer.partition('-')[0]}-{program}")
+
+
+def installed_program(peer: str, name: str) -> str:
+    path = FOLDER / peer / "bin" / name
     if not path.exists():
         if os.environ.get("STARLING_REQUIRE_PEERS") == "1":
             pytest.fail(f"STARLING_REQUIRE_PEERS=1, but {path} is missing")
-        pytest.skip(NO_PEER)
+        pytest.skip(NO_PEER if peer in PEERS else f"{peer} is not installed (run make peers)")
     return str(path)
 
 

@@ -10,10 +10,12 @@ from __future__ import annotations
 import errno
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
+from tempfile import gettempdir
 from threading import Event
 
 from rich.filesize import decimal
@@ -30,12 +32,15 @@ from starling.tools.admin.settings.state import Entries
 from starling.tools.backup import shared_state
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
+from starling.tools.backup.locations import is_url, open_location
 from starling.tools.backup.manifest import SHARED_NAME, Manifest, ShardEntry
 from starling.tools.backup.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError
 from starling.tools.backup.redis_indexes import RedisIndexes
+from starling.tools.backup.remote import uploading
 from starling.tools.backup.shard_copy import ShardCopy
+from starling.tools.backup.temporary import TemporarySpaceError
 from starling.tools.output import out, say
 
 _POLL_S = 0.02
@@ -62,10 +67,11 @@ class Backup:
         self._created = ""
         self._shared: Entries = {}
 
-    def run(self, path: Path) -> Manifest:
-        """Writes a complete backup to the directory, or raises AdminError and leaves no backup there."""
+    def run(self, where: str) -> Manifest:
+        """Writes a complete backup to a directory or URL, or raises AdminError and leaves no backup there."""
+        destination = uploading(open_location(where)) if is_url(where) else nullcontext(Path(where))
         try:
-            with BackupFolder(path) as folder:
+            with destination as path, BackupFolder(path) as folder:
                 copies = self._copy_with_retries(folder)
                 entries = self._describe(folder, copies)
                 is_consistent = self._options.consistent or len(copies) == 1
@@ -76,11 +82,13 @@ class Backup:
                 folder.finish(manifest)
         except OSError as error:
             is_full = error.errno in (errno.ENOSPC, errno.EDQUOT)
+            if is_full and is_url(where):
+                raise TemporarySpaceError("the snapshots", gettempdir(), error.strerror) from error
             advice = ". Free some space there, or choose another directory" if is_full else ""
             raise AdminError(
-                f"cannot write the backup to {path}: {error.strerror or error}{advice}"
+                f"cannot write the backup to {where}: {error.strerror or error}{advice}"
             ) from error
-        self._report(path, manifest, copies)
+        self._report(where, manifest, copies)
         return manifest
 
     def _copy_with_retries(self, folder: BackupFolder) -> list[ShardCopy]:
@@ -215,7 +223,7 @@ class Backup:
             )
         return keys
 
-    def _report(self, path: Path, manifest: Manifest, copies: list[ShardCopy]) -> None:
+    def _report(self, where: str, manifest: Manifest, copies: list[ShardCopy]) -> None:
         for reason in self._avoided.values():
             say(f"warning: a replica was not used: {reason}")
         for entry in manifest.shards:
@@ -227,7 +235,7 @@ class Backup:
             say(f"Writes were paused for about {paused_s:.2f} s.")
         counts = [entry.keys for entry in manifest.shards]
         keys = "" if None in counts else f"{counted(sum(filter(None, counts)), 'key')} of "
-        say(f"Backed up {keys}{counted(len(copies), 'shard')} to {path}.")
+        say(f"Backed up {keys}{counted(len(copies), 'shard')} to {where}.")
 
 
 def _poll(running: list[Future[None]]) -> bool:

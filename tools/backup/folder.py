@@ -14,6 +14,7 @@ from typing import BinaryIO
 from starling.cluster.node.os.system import sync_file
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import manifest
+from starling.tools.backup.locations import ARCHIVE_NAME
 from starling.tools.directory_lock import lock_directory
 from starling.tools.durable_files import sync_folder
 
@@ -28,6 +29,8 @@ class BackupFolder:
         self.path = path
 
     def __enter__(self) -> BackupFolder:
+        if (self.path / ARCHIVE_NAME).exists():
+            raise AdminError(f"{self.path} already holds an archive; choose another directory")
         self._descriptor = lock_directory(self.path, f"another backup is writing to {self.path}", 0o700)
         try:
             if (self.path / manifest.NAME).exists():

@@ -6,12 +6,14 @@ checked and the next one is prepared.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import chain
 from typing import Any, NamedTuple
 
+from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
@@ -31,6 +33,8 @@ from starling.tools.output import say
 BATCH_KEYS = 4000
 _BATCH_BYTES = 2 << 20
 _IDLE_S_MAX = (1 << 31) - 1
+_KEY_BYTES = 64
+"""The typical overhead of a key."""
 
 
 class _Exchange(NamedTuple):
@@ -55,12 +59,17 @@ class Comparison:
     equal: int = 0
     different: Findings = field(default_factory=Findings)
     missing: Findings = field(default_factory=Findings)
+    growth: Counter[int] = field(default_factory=Counter)
+    """With --match, about how many bytes a restore would add to each slot. It may be negative."""
 
     def add(self, database: int, key: bytes, *, is_equal: bool, exists: bool) -> None:
         if is_equal:
             self.equal += exists
         else:
             (self.different if exists else self.missing).add(database, key)
+
+    def add_growth(self, key: bytes, value_bytes: int, *, exists: bool) -> None:
+        self.growth[key_slot(key)] += value_bytes + (0 if exists else len(key) + _KEY_BYTES)
 
 
 class Passes:
@@ -102,7 +111,11 @@ class Passes:
         result = Comparison()
 
         def large(value: LargeValue, transfer: LargeTransfer) -> None:
-            result.add(value.database, value.key, is_equal=transfer.matches(), exists=transfer.exists())
+            is_equal, exists = transfer.matches(), transfer.exists()
+            result.add(value.database, value.key, is_equal=is_equal, exists=exists)
+            if self._inputs.patterns and not is_equal:
+                # It counts in full, because it is built beside the target's value.
+                result.add_growth(value.key, sum(map(values.growth, value.pieces())), exists=exists)
 
         self._run(stage, partial(self._compare, result), large)
         return result
@@ -120,7 +133,10 @@ class Passes:
                     result.equal += 1  # A shortcut for strings, which most keys are.
                 else:
                     is_equal = values.matches(key, replies[start:end], now_ms)
-                    result.add(key.database, key.key, is_equal=is_equal, exists=expiry != values.MISSING)
+                    exists = expiry != values.MISSING
+                    result.add(key.database, key.key, is_equal=is_equal, exists=exists)
+                    if self._inputs.patterns and not is_equal:
+                        result.add_growth(key.key, values.growth(key.record, replies[start]), exists=exists)
 
         return _Exchange(slots, [*chain.from_iterable(reads)], handle)
 

@@ -280,6 +280,10 @@ class Restore:
                     f"the target already has {counted(different.count, 'key')} with other contents: "
                     f"{different}. Pass --replace to overwrite existing keys"
                 )
+            if found.growth:
+                self._patiently(
+                    lambda: self._target.require_memory(self._nodes.layout(), found.growth, adds=True)
+                )
         what = self._describe(sum(survey.keys.values()) - survey.superseded)
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
 

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from starling.protocol.archiving import NO_CONTINUE, STREAM_OPTION
 from starling.protocol.psync import FIELD_EXPIRY_CAPABILITY
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import Client, ServerError, UnreachableError, info, show
@@ -77,6 +78,25 @@ class SnapshotConnection(Client):
         self._send(b"PSYNC", position.id.encode(), b"%d" % (position.offset + 1))
         found = self._expect(rb"\+(CONTINUE|FULLRESYNC) ?(\w*).*", tick)
         return (found[2].decode() or position.id) if found[1] == b"CONTINUE" else None
+
+    def stream_for_archive(
+        self, archive: str, position: Position | None, tick: Callable[[], None]
+    ) -> Position | None:
+        """Asks Starling for an archiver's stream, after a position or from now on, instead of start() and
+        chunks(). Returns where it begins, or None if the node cannot continue there.
+        """
+        self.prepare(diskless=True, with_stream=True)
+        with self.pinned():
+            self.call("REPLCONF", STREAM_OPTION, archive)
+        replication_id, offset = position or ("?", -2)
+        self._send(b"PSYNC", replication_id.encode(), b"%d" % (offset + 1))
+        try:
+            found = self._expect(rb"\+CONTINUE (\w+) (\d+)", tick)
+        except ServerError as error:
+            if error.code != NO_CONTINUE:
+                raise
+            return None
+        return Position(found[1].decode(), int(found[2]))
 
     def chunks(self, tick: Callable[[], None]) -> Iterator[bytes]:
         """Yields the bytes of the RDB file."""

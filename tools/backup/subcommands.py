@@ -6,11 +6,12 @@ The modules that do the work are imported on use, so that the other subcommands 
 from __future__ import annotations
 
 import gc
+import os
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from datetime import UTC, datetime, timedelta
 from functools import partial
-from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -21,6 +22,9 @@ from starling.tools.admin.common.interrupts import sigterm_as_interrupt
 from starling.tools.admin.nodes.preflight import DeniedError, with_directive
 from starling.tools.backup.layout import Nodes
 from starling.tools.output import print_error, say
+
+if TYPE_CHECKING:
+    from starling.tools.backup.inputs import Inputs
 
 app = typer.Typer()
 
@@ -45,8 +49,11 @@ Server = Annotated[
 @with_access
 def backup(
     where: Server,
-    folder: Annotated[
-        Path, typer.Argument(metavar="DIR", help="The directory for the backup.", show_default=False)
+    location: Annotated[
+        str,
+        typer.Argument(
+            metavar="DIR|URL", help="The directory or s3:// URL for the backup.", show_default=False
+        ),
     ],
     consistent: Annotated[
         bool, typer.Option("--consistent", help="Pause writes briefly, so that all shards show one moment.")
@@ -66,29 +73,59 @@ def backup(
 
     try:
         with sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
-            Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(folder)
+            Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(location)
     except ServerError as error:
         advice = f". Without PSYNC, {EXPORT_ADVICE}" if "'psync'" in error.reply.lower() else ""
         raise AdminError(_explain(error, BACKUP_RULES) + advice) from error
+
+
+Sources = Annotated[
+    list[str],
+    typer.Argument(
+        metavar="DIR|FILE|URL...",
+        help="A backup, an archive or RDB files, as paths or s3:// URLs.",
+        show_default=False,
+    ),
+]
+At = Annotated[
+    str | None,
+    typer.Option(
+        metavar="TIME",
+        help="Restore an archive as of this time, such as 2027-01-04T14:03:07Z, and not its newest point.",
+        show_default=False,
+    ),
+]
+Match = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="PATTERN",
+        help="Restore only the keys that match this glob, and no functions or indexes. Can be repeated.",
+        show_default=False,
+    ),
+]
+Database = Annotated[
+    int | None,
+    typer.Option(min=0, help="Restore only this database of the files, into database 0.", show_default=False),
+]
+KeepPasswords = Annotated[
+    bool,
+    typer.Option(
+        "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
+    ),
+]
 
 
 @app.command()
 @with_access
 def restore(
     where: Server,
-    paths: Annotated[
-        list[Path],
-        typer.Argument(metavar="DIR|FILE...", help="A backup's directory, or RDB files.", show_default=False),
-    ],
+    sources: Sources,
+    at: At = None,
+    match: Match = None,
     replace: Annotated[
         bool, typer.Option("--replace", help="Overwrite keys and function libraries that already exist.")
     ] = False,
-    database: Annotated[
-        int | None,
-        typer.Option(
-            min=0, help="Restore only this database of the files, into database 0.", show_default=False
-        ),
-    ] = None,
+    database: Database = None,
     skip_unsupported: Annotated[
         bool,
         typer.Option("--skip-unsupported", help="Leave out keys and search indexes that cannot be restored."),
@@ -96,12 +133,7 @@ def restore(
     with_settings: Annotated[
         bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
     ] = False,
-    keep_passwords: Annotated[
-        bool,
-        typer.Option(
-            "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
-        ),
-    ] = False,
+    keep_passwords: KeepPasswords = False,
     timeout: Annotated[
         int, typer.Option(min=0, help="Seconds to wait for the target to build the search indexes.")
     ] = 600,
@@ -109,20 +141,20 @@ def restore(
     *,
     access: Access,
 ) -> None:
-    """Load a backup or RDB files into a running cluster of any shape, or a server, and verify the result.
+    """Load a backup, an archive or RDB files into a running cluster of any shape, or a server, and verify it.
 
     Exits with code 1 if it fails before writing anything, and 3 if it fails later. It can be run again after
     an interruption.
     """
-    from starling.tools.backup.inputs import Inputs
     from starling.tools.backup.restore import Restore, RestoreOptions
 
-    address, inputs, run = parse_address(where), Inputs(paths, database), None
+    address, patterns, run = parse_address(where), [*map(os.fsencode, match or ())], None
     try:
         with (
             sigterm_as_interrupt(),
             _rare_collections(),
             closing(Nodes(address, access, say)) as nodes,
+            _inputs(sources, _time_ms(at), database, patterns, with_settings=with_settings) as inputs,
         ):
             options = RestoreOptions(replace, skip_unsupported, with_settings, keep_passwords, timeout)
             run = Restore(nodes, inputs, options)
@@ -134,6 +166,40 @@ def restore(
         outcome = "The restore is incomplete; it can be run again" if has_written else "Nothing was changed"
         print_error(f"starling: {reason}" + ("" if outcome.lower() in reason else f". {outcome}"))
         raise typer.Exit(130 if is_interrupt else INCOMPLETE if has_written else 1) from error
+
+
+@contextmanager
+def _inputs(
+    sources: list[str], at_ms: int | None, database: int | None, patterns: list[bytes], *, with_settings: bool
+) -> Iterator[Inputs]:
+    """Turns the arguments of a restore into its files."""
+    from starling.tools.archive.catalog import read_identity
+    from starling.tools.backup.inputs import Inputs
+    from starling.tools.backup.locations import open_location
+    from starling.tools.backup.remote import local_path
+
+    if len(sources) == 1 and read_identity(location := open_location(sources[0])):
+        from starling.tools.archive.restoring import point_files
+
+        with point_files(location, at_ms, with_settings=with_settings) as (files, shared):
+            yield Inputs(files, database, patterns, shared)
+        return
+    if at_ms is not None:
+        raise AdminError(f"--at needs one archive, and {' '.join(sources)} is none")
+    with ExitStack() as stack:
+        yield Inputs([stack.enter_context(local_path(each)) for each in sources], database, patterns)
+
+
+def _time_ms(text: str | None) -> int | None:
+    if text is None:
+        return None
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        raise AdminError(f"--at needs a time such as 2027-01-04T14:03:07Z, not {text!r}") from None
+    if time.tzinfo is None:
+        raise AdminError("--at needs a time zone: add Z for UTC, or an offset such as +01:00")
+    return (time - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)
 
 
 Origin = Annotated[

@@ -81,12 +81,14 @@ class Survey:
             self.superseded = self._duplicates.finish()
 
     def _read(self, file: InputFile, stage: Stage) -> None:
-        selected, now_ms = self._inputs.database, self._target.now_ms()
+        patterns, selected, now_ms = self._inputs.patterns, self._inputs.database, self._target.now_ms()
         limit = min(LARGE_BYTES, self._target.reply_limit.size_bytes)
         for slot, key in self._inputs.keys(file, self._add_library):
             self._number += 1
             stage.keys += 1
             if selected is not None and key.database != selected:
+                continue
+            if patterns and not self._inputs.matches(key.key):
                 continue
             if isinstance(key, UnsupportedKey):
                 self.unsupported.add(key.database, key.key, key.type_name)

@@ -95,15 +95,23 @@ class Target:
     def count_evictions(self) -> int:
         return sum(int(info(client, "stats").get("evicted_keys", 0)) for client in self.primaries())
 
-    def require_memory(self, layout: Layout, slot_bytes: Mapping[int, int]) -> None:
-        """Raises AdminError if a shard could not hold its part of the data even if it were empty."""
+    def require_memory(self, layout: Layout, slot_bytes: Mapping[int, int], *, adds: bool = False) -> None:
+        """Raises AdminError if a shard could not hold its part of the data even if it were empty. With
+        `adds`, it must hold that beside its own, which it would otherwise evict.
+        """
         for shard in layout.serving:
             needed = sum(size for slot, size in slot_bytes.items() if slot in shard.slots)
-            maxmemory = int(info(self._nodes.client(shard.primary), "memory").get("maxmemory", 0))
+            memory = info(self._nodes.client(shard.primary), "memory")
+            maxmemory, beside, advice = int(memory.get("maxmemory", 0)), "", ""
+            if adds and needed > 0:
+                used = int(memory["used_memory"]) - int(memory.get("mem_not_counted_for_evict", 0))
+                # The size is an estimate, and a value that is built in pieces has spare capacity.
+                advice = f". Raise that first, to about {show_bytes(used + 3 * needed)}"
+                needed, beside = needed + used, " with those that it has"
             if 0 < maxmemory < needed:
                 raise AdminError(
-                    f"the keys need at least {show_bytes(needed)} on {show(shard.primary)}, "
-                    f"but its maxmemory is {show_bytes(maxmemory)}"
+                    f"the keys need at least {show_bytes(needed)} on {show(shard.primary)}{beside}, "
+                    f"but its maxmemory is {show_bytes(maxmemory)}{advice}"
                 )
 
     def has_database(self, database: int) -> bool:

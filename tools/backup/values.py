@@ -7,6 +7,7 @@ compresses, and the reply does not depend on the server's encodings.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import chain
 from typing import Any
 
@@ -33,6 +34,7 @@ expires this soon may also be missing, because the clocks of the nodes differ.
 MISSING = -2
 """The reply to PEXPIRETIME for a key that does not exist."""
 _ELEMENT_OVERHEAD_BYTES = 32
+_SCORE_BYTES = 16
 
 
 def elements(record: Record) -> Iterator[bytes]:
@@ -57,6 +59,20 @@ def weight(record: Record) -> int:
     sizes = [*map(len, elements(record))]
     pending = sum(len(group.pending) for group in record.groups) if isinstance(record, StreamRecord) else 0
     return sum(sizes) + _ELEMENT_OVERHEAD_BYTES * (len(sizes) + 2 * pending)
+
+
+def growth(record: Record, found: Any = None) -> int:
+    """Estimates the bytes that a value adds in place of what the first of read_requests() has found."""
+    held_bytes = 0
+    if isinstance(record, StreamRecord | DeclaredValue):
+        with suppress(CorruptPayload):
+            held_bytes = weight(parse_payload(found)) if type(found) is bytes else 0
+    elif isinstance(record, SortedSetRecord):
+        members = found[::2] if type(found) is list else []
+        held_bytes = weight(ListRecord(members)) + _SCORE_BYTES * (len(members) - len(record.members))
+    elif type(found) in (bytes, list):
+        held_bytes = weight(found if type(found) is bytes else ListRecord(found))
+    return weight(record) - held_bytes
 
 
 def without_expired_fields(record: HashRecord, now_ms: int) -> HashRecord:

@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 
 from starling.testing import Cluster, Options
+from tests.support.object_storage import object_storage, seaweedfs  # noqa: F401 - fixtures
 from tests.support.oracle import real_server
 from tests.support.server_process import REDIS_7_0, STARLING, ServerProcess
 from tests.tools.backup.helpers import connect

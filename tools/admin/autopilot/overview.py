@@ -13,6 +13,7 @@ from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
 from starling.tools.admin.client import Access, AdminError, Client, key_count
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
+from starling.tools.admin.health.archive import archive_status
 from starling.tools.admin.health.findings import Severity
 from starling.tools.admin.health.node_state import node_state
 from starling.tools.admin.health.output import labelled, status_rows
@@ -35,7 +36,9 @@ def read_overview(client: Client, access: Access, *, with_sizes: bool = True) ->
     """Returns the coordinator's status, completed with the findings and each member's own answers."""
     report, findings = read_findings(client, access)
     lesser = (each.text for each in findings if each.severity in (Severity.ERROR, Severity.WARNING))
-    status = replace(report.status, findings=tuple(findings), warnings=tuple(lesser))
+    status = replace(
+        report.status, findings=tuple(findings), warnings=tuple(lesser), archive=archive_status(report)
+    )
     if with_sizes:
         answering = (each for each in status.members if each.answers)
         sized, _ = ask_members(
@@ -97,6 +100,7 @@ def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
         yield "This node", f"{me.name} ({me.id[:8]})" + (f", zone {me.zone}" if me.zone else "")
     yield "Voters", _voters(status)
     yield "Indexes", _indexes(status)
+    yield "Archive", status.archive.summary if status.archive else ""
     if status.cluster_state != "ok":
         yield "Clients", "not served (cluster_state:fail)"
     if coordinator := status.member(status.coordinator):

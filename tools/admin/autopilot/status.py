@@ -82,6 +82,28 @@ class MemberStatus:
 
 
 @dataclass(frozen=True)
+class ArchiveStatus:
+    """The archiver's latest report. The lag and the age are None if `state` is "no-report"."""
+
+    state: str
+    max_lag_seconds: int
+    lag_seconds: float | None
+    report_age_seconds: float | None
+
+    @property
+    def summary(self) -> str:
+        if self.lag_seconds is None or self.report_age_seconds is None:
+            return "no archiver has reported"
+        lag = f"{self.lag_seconds:,.1f} s"
+        text = (
+            f"the newest restore point is {lag} old" if self.state == "ok" else f"no restore point for {lag}"
+        )
+        if self.report_age_seconds < min(10, self.max_lag_seconds):
+            return text
+        return f"{text}, and the archiver has not reported for {self.report_age_seconds:,.0f} s"
+
+
+@dataclass(frozen=True)
 class AutopilotStatus:
     """One node's reply, to which read_overview() adds the last two fields (docs/reference/monitoring.md)."""
 
@@ -105,6 +127,7 @@ class AutopilotStatus:
     step: StepStatus | None = None
     members: tuple[MemberStatus, ...] = ()
     findings: tuple[Finding, ...] = ()
+    archive: ArchiveStatus | None = None
 
     @property
     def problems(self) -> list[Finding]:

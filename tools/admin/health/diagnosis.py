@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.tools.admin.health import (
+    archive,
     autopilot,
     bus,
     indexes,
@@ -36,6 +37,7 @@ _RULES = (
     settings.find,
     indexes.find,
     releases.find,
+    archive.find,
 )
 
 

@@ -1,0 +1,1 @@
+"""`starling archive`: continuous backup. docs/reference/formats.md describes what it stores."""
