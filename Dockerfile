@@ -7,14 +7,14 @@ COPY cluster cluster
 COPY tools tools
 COPY starling starling
 COPY docs/course docs/course
-RUN pip wheel --no-cache-dir --wheel-dir /wheels .
+RUN pip wheel --no-cache-dir --wheel-dir /wheels '.[s3]'
 
 FROM python:3.12-slim
 # The base image has no bytecode for the standard library, and a container cannot save it. The imports write it
 # here, or every start would compile those modules again.
 # Existing volumes belong to user 999, so the number must not change.
 RUN --mount=type=bind,from=build,source=/wheels,target=/wheels \
-    pip install --no-cache-dir --no-index --find-links /wheels starling-kv \
+    pip install --no-cache-dir --no-index --find-links /wheels 'starling-kv[s3]' \
     && python -c 'import starling.cluster.node.process, starling.tools.subcommands as cli; cli.application()' \
     && groupadd --system --gid 999 starling \
     && useradd --system --uid 999 --gid 999 --home-dir /data starling \

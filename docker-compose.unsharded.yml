@@ -99,12 +99,43 @@ services:
   admin:
     <<: *container
     entrypoint: [sleep, infinity]
-    depends_on:
+    depends_on: &nodes
       node1: &healthy {condition: service_healthy}
       node2: *healthy
       node3: *healthy
+
+  # Continuous backup, which starts only with COMPOSE_PROFILES=archive. docs/archive.md is the manual.
+  archive:
+    <<: *container
+    profiles: [archive]
+    restart: unless-stopped
+    stop_grace_period: 20s # It stores its last segments for up to 10 s.
+    tmpfs: [/tmp]
+    volumes: [archive:/data]
+    environment:
+      REDISCLI_AUTH: ${STARLING_ARCHIVE_PASSWORD:-${STARLING_PASSWORD}}
+      ARCHIVE: ${STARLING_ARCHIVE:-/data/archive}
+      TMPDIR: /data/tmp # Snapshots need a disk.
+      # These are passed on if they are set.
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_SESSION_TOKEN:
+      AWS_REGION:
+      AWS_ENDPOINT_URL:
+      AWS_SERVER_SIDE_ENCRYPTION:
+      AWS_SSE_KMS_KEY_ID:
+      AWS_TIMEOUT:
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        rm -rf /data/tmp # A killed archiver leaves its files.
+        mkdir /data/tmp
+        exec starling archive run redis:7000 "$$ARCHIVE" ${STARLING_ARCHIVE_OPTIONS:-}
+    depends_on: *nodes
 
 volumes:
   data1:
   data2:
   data3:
+  archive:

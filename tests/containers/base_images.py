@@ -51,6 +51,7 @@ def ingredients() -> tuple[Path, Path]:
     """Returns the cached root file system of the Python images, and the cached folder of wheels."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     requirements = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
+    requirements += project["project"]["optional-dependencies"]["s3"]
     version = sysconfig.get_python_version()
     system = cached("python", _python_system, version)
     return system, cached("wheels", _wheels, system / f"usr/local/bin/python{version}", requirements)

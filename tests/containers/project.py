@@ -65,7 +65,7 @@ class Project:
 
     def remove(self) -> None:
         """Removes the containers, the network, the volumes and the image tag."""
-        self.compose("down", "--volumes", "--timeout=0", "--remove-orphans")
+        self.compose("--profile=archive", "down", "--volumes", "--timeout=0", "--remove-orphans")
         self.docker("image", "rm", self.image, check=False)
 
     def start_nodes(self) -> None:

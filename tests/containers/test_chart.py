@@ -333,3 +333,41 @@ def test_the_longest_release_and_namespace_names_give_valid_names_and_directives
     names = {kind: each["metadata"]["name"] for kind, each in manifests.items()}
     assert len(names["StatefulSet"]) <= 52
     assert max(map(len, names.values())) <= 63
+
+
+def test_the_archiver_is_one_pod_outside_the_services_with_the_charts_password_and_tls(render, tmp_path):
+    manifests = render(archive={"enabled": True}, tls=TLS, auth={"existingSecret": "own", "passwordKey": "k"})
+    archiver, claim = manifests["Deployment"], manifests["PersistentVolumeClaim"]["metadata"]
+    assert (archiver["spec"]["replicas"], archiver["spec"]["strategy"]) == (1, {"type": "Recreate"})
+    labels = archiver["spec"]["template"]["metadata"]["labels"]
+    assert not manifests["Service"]["spec"]["selector"].items() <= labels.items()
+    volumes = {each["name"]: each for each in pod_of(archiver)["volumes"]}
+    assert volumes.keys() == {each["name"] for each in pod_of(archiver)["containers"][0]["volumeMounts"]}
+    assert volumes["data"]["persistentVolumeClaim"]["claimName"] == claim["name"]
+    assert claim["annotations"]["helm.sh/resource-policy"] == "keep"
+    secret = volumes["password"]["secret"]
+    assert (secret["secretName"], secret["items"][0]["key"]) == ("own", "k")
+    (tmp_path / "rm").symlink_to("/bin/true")
+    assert run_script(archiver, tmp_path, ARCHIVE="/data/archive", TMPDIR=str(tmp_path)) == (
+        "starling archive run cache-starling.shop.svc.cluster.local:6379 --tls --cacert /tls/ca.crt "
+        "--cert /tls/tls.crt --key /tls/tls.key /data/archive --keep 7d --interval 1s "
+        "--password-file /etc/starling/password\n"
+    )
+    assert "recovery-max-lag 60" in config_of(manifests)
+    assert "recovery-max-lag" not in str(config_of(render()))
+
+
+def test_the_archiver_takes_a_url_and_a_restricted_user(render):
+    values = {"enabled": True, "url": "s3://b/p", "storageSecret": "aws", "user": "u", "userSecret": "login"}
+    manifests = render(archive=values, config={"recovery-max-lag": 5})
+    pod = pod_of(manifests["Deployment"])
+    (container,) = pod["containers"]
+    assert "PersistentVolumeClaim" not in manifests
+    assert {"name": "ARCHIVE", "value": "s3://b/p"} in container["env"]
+    assert container["envFrom"] == [{"secretRef": {"name": "aws"}}]
+    assert "--user u --password-file" in container["command"][-1]
+    assert [each["secret"]["secretName"] for each in pod["volumes"] if "secret" in each] == ["login"]
+    assert [line for line in config_of(manifests) if "recovery" in line] == ["recovery-max-lag 5"]
+    for bad, error in (({"userSecret": ""}, "together"), ({"keep": "7"}, "keep"), ({"url": "/a"}, "url")):
+        with pytest.raises(AssertionError, match=error):
+            render(archive=values | bad)

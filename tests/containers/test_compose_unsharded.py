@@ -47,6 +47,15 @@ def test_plain_clients_on_the_host_and_in_a_container_outlive_the_primary(projec
     for node in project.ports.keys() - {victim}:
         wait_for(f"a write through {node}", lambda: write(node))  # noqa: B023
 
+    # The archiver starts while a node is down. Its profile is on only because the command names it.
+    assert "archive" not in project.compose("ps", "--all", "--services")
+    project.compose("up", "--detach", "--no-deps", "archive")
+    wait_for("a restore point", lambda: "Restore points begin" in project.compose("logs", "archive"))
+    project.compose("exec", "archive", "python", "-c", "import obstore")
+    project.compose("rm", "--stop", "--force", "archive")
+    verify = ("run", "--rm", "--no-deps", "--entrypoint=starling", "archive", "archive", "verify")
+    assert "restorable" in project.compose(*verify, "/data/archive")
+
     # The victim misses a rotation, and returns with the old password in its environment.
     rotate = ("exec", "--no-TTY", "admin", "starling", "rotate-password", "redis:7000")
     for step in (rotate, (*rotate, "--retire")):

@@ -22,9 +22,15 @@ def test_nodes_keep_their_names_ports_and_volumes_and_are_published_to_this_mach
 
 
 def test_every_service_requires_a_password():
-    for service in SERVICES.values():
-        assert service["environment"]["REDISCLI_AUTH"].startswith("${STARLING_PASSWORD:?")
+    for name in SERVICES.keys() - {"archive"}:
+        assert SERVICES[name]["environment"]["REDISCLI_AUTH"].startswith("${STARLING_PASSWORD:?")
+    assert SERVICES["archive"]["environment"]["REDISCLI_AUTH"].endswith(":-${STARLING_PASSWORD}}")
     assert "protected-mode" not in (ROOT / "Dockerfile").read_text()
+
+
+def test_only_the_archiver_needs_a_profile():
+    profiles = {name: service["profiles"] for name, service in SERVICES.items() if "profiles" in service}
+    assert profiles == {"archive": ["archive"]}
 
 
 def test_the_build_context_has_everything_that_the_dockerfile_copies():
@@ -47,7 +53,7 @@ def test_the_unsharded_file_has_the_same_hardening_and_health_check():
 
 def test_the_one_address_file_only_adds_the_standalone_port():
     services = yaml.safe_load((ROOT / "docker-compose.one-address.yml").read_text())["services"]
-    assert services.keys() == SERVICES.keys() - {"admin"}
+    assert services.keys() == SERVICES.keys() - {"admin", "archive"}
     for name, service in services.items():
         assert service["command"] == SERVICES[name]["command"] + " --standalone-port 6380"
         assert all(each.startswith("${STARLING_PUBLISH_IP:-127.0.0.1}:") for each in service.get("ports", ()))

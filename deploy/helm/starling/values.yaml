@@ -119,6 +119,34 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
+# Continuous backup with `starling archive run`, in one more pod. See docs/archive.md.
+archive:
+  # With true, config.recovery-max-lag defaults to 60, which restarts the nodes one by one.
+  enabled: false
+  # Such as s3://bucket/prod. If empty, the archive is on a volume, which `helm uninstall` keeps.
+  url: ""
+  # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_REGION.
+  storageSecret: ""
+  # A ServiceAccount with a role for the bucket, instead of keys.
+  serviceAccountName: ""
+  # The volume, if there is no url.
+  size: 32Gi
+  storageClass: ""
+  # How long restore points are kept, and the time between them.
+  keep: 7d
+  interval: 1s
+  # A restricted ACL user that you have created, and a Secret with its `password`. If empty, the archiver uses the
+  # clients' password.
+  user: ""
+  userSecret: ""
+  # The volume source for $TMPDIR, such as {ephemeral: ...}. If empty, it is an emptyDir.
+  temporaryVolume: {}
+  # `starling restore` or `starling archive verify` in this pod also needs the memory of one shard.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  podAnnotations: {}
+  podLabels: {}
+
 # The Job that runs `starling scale` during an install, upgrade or rollback.
 scaleJob:
   # How long the Job waits for the cluster. Helm's own --timeout applies too.

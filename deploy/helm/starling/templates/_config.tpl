@@ -51,6 +51,10 @@ cluster-write-acks 1
 {{- if not (include "starling.hasPassword" .) }}
 protected-mode no
 {{- end }}
+{{- if and (include "starling.archives" .) (kindIs "invalid" (index .Values.config "recovery-max-lag")) }}
+{{- /* With it, the nodes also report an archiver that has never started. */}}
+recovery-max-lag 60
+{{- end }}
 {{- include "starling.memoryConfig" . }}
 {{- $reserved := list "port" "tls-port" "dir" "daemonize" "metrics-port" "cluster-enabled" "cluster-port"
   "cluster-name" "cluster-seeds" "cluster-shards" "cluster-replicas" "cluster-ordinal" "cluster-announce-hostname"

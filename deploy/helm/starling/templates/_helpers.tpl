@@ -67,6 +67,11 @@ app.kubernetes.io/component: node
 {{- if ne (toString .Values.auth.enabled) "false" }}yes{{ end -}}
 {{- end -}}
 
+{{/* Empty unless archive.enabled is true. The values are missing after --reuse-values from an earlier chart. */}}
+{{- define "starling.archives" -}}
+{{- if get (.Values.archive | default dict) "enabled" }}yes{{ end -}}
+{{- end -}}
+
 {{/* Identifies the release that a manifest was rendered for. Under `helm template` the revision is always 1. */}}
 {{- define "starling.checksum" -}}
 {{- list .Release.Revision .Chart.Version .Values | toJson | sha256sum -}}
