@@ -60,9 +60,8 @@ class Cluster(RunningCluster):
     def __init__(
         self, folder: str | os.PathLike[str] | None = None, options: Options | None = None, **changes: Any
     ) -> None:
-        known = {
-            option.name: changes.pop(option.name) for option in fields(Options) if option.name in changes
-        }
+        names = {option.name for option in fields(Options)} - {"port"}  # That is only for a server.
+        known = {name: changes.pop(name) for name in names & changes.keys()}
         options = replace(options or Options(), **known)
         self.options = replace(options, directives={**options.directives, **changes})
         self._workspace = Workspace(folder, "*/node.log")

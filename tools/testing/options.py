@@ -53,6 +53,7 @@ class Options:
     one_address: bool = field(
         default=False, metadata={"help": "clients without cluster support reach all shards; implies managed"}
     )
+    port: int = _number(0, 0, "port of starling_server or shared_starling_server; 0 takes a free one")
     directives: Mapping[str, Any] = field(default_factory=dict)
     """Additional redis.conf directives for every node. Names and values are stored as redis.conf has them."""
 

@@ -22,8 +22,10 @@ if TYPE_CHECKING:
 _OPTIONS = {f"starling_{option.name}": option for option in fields(Options) if option.metadata}
 _MARKER = "starling"
 _SHARED = "starling_cluster"
+_SHARED_SERVER = "shared_starling_server"
 _LOG_LINES = 50
 _STARTED: pytest.StashKey[Cluster] = pytest.StashKey()
+_STARTED_SERVER: pytest.StashKey[Server] = pytest.StashKey()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -122,19 +124,38 @@ def fresh_starling_cluster(
 @pytest.fixture
 def starling_server(request: pytest.FixtureRequest, starling_options: Options) -> Iterator[Server]:
     """A new node without cluster mode for this test only, configured by the test's `starling` marker."""
+    is_port_taken = _STARTED_SERVER in request.config.stash
+    options = replace(starling_options, port=0) if is_port_taken else starling_options
+    server = _server(_marked(options, request), is_shared=False)
+    yield server
+    server.stop()
+
+
+@pytest.fixture(scope="session")
+def shared_starling_server(starling_options: Options, pytestconfig: pytest.Config) -> Iterator[Server]:
+    """A node without cluster mode that all tests share. It is reset after each one, in milliseconds."""
+    server = pytestconfig.stash[_STARTED_SERVER] = _server(starling_options, is_shared=True)
+    yield server
+    del pytestconfig.stash[_STARTED_SERVER]
+    server.stop()
+
+
+def _server(options: Options, *, is_shared: bool) -> Server:
     from starling.tools.admin.client import AdminError
     from starling.tools.testing.server import Server
 
-    options = _marked(starling_options, request)
     try:
         server = Server(
-            password=options.password, tls=options.tls, server=options.server, directives=options.directives
+            port=options.port,
+            password=options.password,
+            tls=options.tls,
+            server=options.server,
+            directives=options.directives,
         )
-        server.start()
+        (server.reset if is_shared else server.start)()
     except (AdminError, OSError) as error:
         raise _failure(f"could not start the server: {error}") from None
-    yield server
-    server.stop()
+    return server
 
 
 def _marked(options: Options, request: pytest.FixtureRequest) -> Options:
@@ -158,17 +179,24 @@ def _failure(line: str) -> BaseException:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Fails a test that combines `@pytest.mark.starling` with the `starling_cluster` fixture.
-
-    That cluster is shared by all tests, so the marker cannot change its options.
+    """Fails a test that combines `@pytest.mark.starling` with a fixture that all tests share, because the
+    marker cannot change its options.
     """
-    if item.get_closest_marker(_MARKER) and _SHARED in getattr(item, "fixturenames", ()):
+    if (marker := item.get_closest_marker(_MARKER)) is None:
+        return
+    names = set(getattr(item, "fixturenames", ()))
+    if _SHARED in names:
         raise _failure(f"the marker {_MARKER} is for fresh_{_SHARED}, not {_SHARED}")
+    if "port" in marker.kwargs and f"fresh_{_SHARED}" in names and "starling_server" not in names:
+        raise _failure("the marker's port is for starling_server: the nodes of a cluster get free ports")
+    # An autouse fixture may give every test the shared server, beside one of its own.
+    if _SHARED_SERVER in names and names.isdisjoint(("starling_server", f"fresh_{_SHARED}")):
+        raise _failure(f"the marker {_MARKER} is for starling_server, not {_SHARED_SERVER}")
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
-    """Resets the shared cluster for the next test, after this test's own fixtures have been torn down."""
+    """Resets the shared cluster and server for the next test, after this test's fixtures are torn down."""
     shared = getattr(item, "funcargs", {}).get(_SHARED)
     started = item.config.stash.get(_STARTED, None)
     if shared is None and started is not None and started.ahead_s:  # It came from getfixturevalue().
@@ -176,6 +204,9 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
     try:
         yield
     finally:
+        # Any test may have reached the server, through its URL or a client of an earlier fixture.
+        if (server := item.config.stash.get(_STARTED_SERVER, None)) is not None:
+            server.reset()
         if shared is not None and nextitem is not None:
             shared.reset()
             shared.event_log.begin()
@@ -190,9 +221,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
             cluster = getattr(item, "funcargs", {}).get(name)
             if cluster is not None and (text := cluster.events()):
                 report.sections.append((f"what happened to {name}", text))
-        if (server := getattr(item, "funcargs", {}).get("starling_server")) is not None:
-            # The server may have been stopped, or be a project's own fixture of the same name.
-            with suppress(ValueError, OSError, AttributeError):
-                lines = server.log().splitlines()[-_LOG_LINES:]
-                report.sections.append(("the log of starling_server", "\n".join(lines)))
+        for name in ("starling_server", _SHARED_SERVER):
+            # The server may be absent or stopped, or be a project's own fixture of the same name.
+            with suppress(KeyError, ValueError, OSError, AttributeError):
+                if lines := getattr(item, "funcargs", {})[name].log().splitlines()[-_LOG_LINES:]:
+                    report.sections.append((f"the log of {name}", "\n".join(lines)))
     return report

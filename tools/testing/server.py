@@ -17,6 +17,7 @@ from starling.tools.testing.clock import Clock
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import MisuseError, Node
 from starling.tools.testing.options import Options
+from starling.tools.testing.reset import Baseline
 from starling.tools.testing.url import url_of
 from starling.tools.testing.workspace import Workspace
 from starling.tools.up.local import HOST
@@ -70,6 +71,8 @@ class Server:
         self._command = shlex.split(options.server) or NODE_COMMAND
         self._workspace = Workspace(folder, "node.log")
         self._node: Node | None = None
+        self._baseline: Baseline | None = None
+        self._log_start = 0
         self._clients = AppClients()
         self._clock = Clock(options)
         self.tls: TlsFiles | None = None
@@ -88,7 +91,7 @@ class Server:
     def start(self) -> None:
         """Starts the node and waits until it replies. Raises AdminError, quoting its log, if it does not."""
         self._workspace.open()
-        self._clock.offset_ms = 0
+        self._clock.offset_ms = self._log_start = 0
         try:
             self._port = self._port or _any_free_port()
             _require_unused(self._port)
@@ -114,7 +117,7 @@ class Server:
         """Closes the clients from client(), stops the node and deletes a temporary folder. In the caller's
         own folder, the node first saves whatever its directives tell it to save at shutdown.
         """
-        node, self._node = self._node, None
+        node, self._node, self._baseline = self._node, None, None
         try:
             self._clients.close()
             if node is not None and not self._workspace.is_temporary:
@@ -125,6 +128,22 @@ class Server:
             if node is not None:
                 node.end()
             self._workspace.close()
+
+    def reset(self) -> None:
+        """Makes the server like a new one on the same port, and closes all connections to it.
+
+        It keeps the process if it can verify the result, which takes a few milliseconds. The first call
+        always replaces it. Raises ValueError for a server in the caller's own folder.
+        """
+        if not self._workspace.is_temporary:
+            raise MisuseError("reset() deletes the server's files, so it needs a temporary folder")
+        self._clients.close()
+        if self.is_running and self._baseline is not None and self._baseline.restore():
+            self._clock.offset_ms, self._log_start = 0, self._log_path().stat().st_size
+            return
+        self.stop()
+        self.start()
+        self._baseline = Baseline(self._started().admin, self.folder, self._log_path())
 
     def _login(self) -> tuple[str, ...]:
         return (self._password,) if self._password else ()
@@ -182,13 +201,19 @@ class Server:
         self._clock.advance(seconds, [self._started()])
 
     def log(self) -> str:
-        """Returns what the node has logged so far."""
+        """Returns what the node has logged since start() or reset()."""
+        with self._log_path().open(errors="replace") as file:
+            file.seek(self._log_start)
+            return file.read()
+
+    def _log_path(self) -> Path:
         output = NodeDir(self.folder, self._started().port).log
-        return (self.folder / (self._settings.get("logfile") or output)).read_text(errors="replace")
+        return self.folder / (self._settings.get("logfile") or output)
 
     def kill(self) -> None:
         """Kills the process with SIGKILL, like a crash. Its files stay for restart()."""
         self._started().end()
+        self._baseline = None
 
     def restart(self) -> None:
         """Kills the node if it is alive, starts it from its files on the same port, and waits until it

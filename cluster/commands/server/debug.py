@@ -12,7 +12,7 @@ from typing import Final
 from starling.cluster.commands.arguments import positive, strtod
 from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.keys.objects import encoding, references
-from starling.cluster.commands.server import debug_clock, debug_faults, debug_layout
+from starling.cluster.commands.server import debug_clock, debug_faults, debug_layout, debug_reset
 from starling.cluster.commands.server.debug_protocol import REPLIES, sample
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -268,6 +268,7 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[Callable[[Context, Sequence[bytes]], Reply
     b"RELOAD": (_reload, 0, _ANY),
     b"REPLICATE": (debug_faults.replicate, 1, _ANY),
     b"REPLYBUFFER": (debug_layout.reply_buffer, 2, 2),
+    b"RESET-STATE": (debug_reset.reset_state, 0, 0),
     b"RESTART": (debug_faults.restart, 0, _ANY),
     b"SDSLEN": (debug_layout.string_length, 1, 1),
     b"SEGFAULT": (debug_faults.segfault, 0, _ANY),
@@ -312,6 +313,7 @@ _HELP: Final = {
     "RELOAD [MERGE] [NOFLUSH] [NOSAVE]": "Save the RDB file, unless NOSAVE, and load it.",
     "REPLICATE <command>": "Send a command to the replicas only.",
     "REPLYBUFFER <PEAK-RESET-TIME|RESIZING> <value>": "No effect: Starling has no resizable reply buffers.",
+    "RESET-STATE": "Undo DEBUG's switches, and reset the clock and all statistics of an empty server.",
     "RESTART [<milliseconds>]": "Save the configuration and data, then restart after a delay.",
     "SDSLEN <key>": "Show the lengths of a key and its string value.",
     "SEGFAULT": "Crash with a segmentation fault.",
