@@ -1,4 +1,4 @@
-# Each target first creates .venv and installs the dependencies that it needs from pyproject.toml.
+# Each target first creates .venv and installs the dependencies that it needs, in the versions of constraints.txt.
 PYTHON ?= python3
 # Arguments for pytest in `make test`, which then also runs the slow tests that they name.
 TESTS ?=
@@ -9,7 +9,8 @@ BIN := .venv/bin
 RUNNABLE := .venv/.runnable
 COMPILABLE := .venv/.compilable
 STAMP := .venv/.installed
-INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
+PIP_INSTALL := -m pip install --quiet --disable-pip-version-check
+INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python $(PIP_INSTALL) --constraint constraints.txt --editable
 
 # Some images set this. Without a bytecode cache, six nodes take three times as long to start.
 unexport PYTHONDONTWRITEBYTECODE
@@ -108,7 +109,7 @@ check-stages: $(STAMP)
 
 # Runs every test on both builds, and the end-to-end tests once more as test-portable does. A failed stage does not
 # stop the later ones. Together they take hours, so each is a target that can be repeated alone.
-RELEASE_STAGES := $(addprefix release-,compiled pure-python portable containers sanitizers)
+RELEASE_STAGES := $(addprefix release-,compiled pure-python portable containers sanitizers lowest-versions)
 .PHONY: $(RELEASE_STAGES) check-release
 test-release: compiled peers
 	rm -rf build/release
@@ -136,8 +137,23 @@ release-containers: check-compiled
 release-sanitizers: sanitized
 	$(SANITIZED_PYTEST) $(RELEASE) $(SANITIZED_TESTS)
 
-# Fails if a test ran in none of the release stages.
-check-release: $(STAMP)
+# Installs the lowest declared version of each dependency into a separate environment, and runs the quick tests of
+# the tools, Search and scripting. The plugin's tests with real processes are added, because they use redis-py,
+# and those of vectors are repeated in pure Python, which uses more of numpy.
+LOWEST := build/lowest-versions
+# An old matplotlib calls functions that the newest pyparsing deprecates.
+LOWEST_PYTEST := $(LOWEST)/bin/python -m pytest -W ignore::pyparsing.PyparsingDeprecationWarning
+release-lowest-versions: ## Release stage: the lowest declared version of each dependency
+	$(BIN)/python -m venv --clear $(LOWEST)
+	$(BIN)/python -m tests.support.lowest_versions >$(LOWEST)/constraints.txt
+	$(PURE_PYTHON) $(LOWEST)/bin/python $(PIP_INSTALL) \
+	    --constraint $(LOWEST)/constraints.txt --editable '.[s3,sim,testing]' \
+	    anyio hypothesis pytest-asyncio pytest-timeout pytest-xdist pyyaml
+	$(LOWEST_PYTEST) -m "not slow" tests/tools $(addprefix tests/cluster/,search commands/search scripting)
+	$(PURE_PYTHON) $(LOWEST_PYTEST) -m "not slow" tests/cluster/search/vectors
+	$(LOWEST_PYTEST) $(addprefix tests/tools/testing/test_,clients.py clock.py plugin.py reset.py server.py)
+
+check-release: $(STAMP) ## Fail if a test ran in no release stage
 	$(BIN)/python -m pytest --check-records=build/release tests tests/containers
 
 # Builds the compiled modules with AddressSanitizer and UndefinedBehaviorSanitizer into build/sanitized/, and runs
@@ -214,21 +230,27 @@ bench: $(STAMP)
 bench-workloads: $(STAMP)
 	$(BIN)/starling bench --workloads
 
-clean:
+# Pins the newest versions that pyproject.toml allows, for every platform and Python version.
+constraints: | $(BIN)/python ## Update the versions in constraints.txt
+	$(BIN)/python $(PIP_INSTALL) --upgrade uv
+	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --extra dev --no-annotate \
+	    --custom-compile-command "make constraints" --output-file constraints.txt pyproject.toml
+
+clean: ## Remove .venv and all build output
 	rm -rf .venv build dist starling/compiled *.egg-info .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 
 $(BIN)/python:
 	$(PYTHON) -m venv .venv
 
-$(RUNNABLE): pyproject.toml | $(BIN)/python
+$(RUNNABLE): pyproject.toml constraints.txt | $(BIN)/python
 	@echo "Installing the runtime dependencies. Libraries without a wheel for this Python are compiled, which takes minutes."
 	$(INSTALL) .
 	touch $@
 
-$(COMPILABLE): pyproject.toml | $(BIN)/python
+$(COMPILABLE): pyproject.toml constraints.txt | $(BIN)/python
 	$(INSTALL) '.[compile]'
 	touch $(RUNNABLE) $@
 
-$(STAMP): pyproject.toml | $(BIN)/python
+$(STAMP): pyproject.toml constraints.txt | $(BIN)/python
 	$(INSTALL) '.[dev]'
 	touch $(RUNNABLE) $(COMPILABLE) $@

@@ -102,4 +102,5 @@ async def _closer(use: _Use) -> AsyncGenerator[None]:
         del _closers[use]
         if not use.loop.is_closed():
             with suppress(RedisError, OSError):  # The test may have left a node dead or paused.
-                await use.client.aclose()
+                # redis-py 5.0.0 has only close(), which later versions deprecate.
+                await getattr(use.client, "aclose", use.client.close)()

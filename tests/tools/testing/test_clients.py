@@ -72,11 +72,12 @@ def test_a_suite_ends_without_warnings(tmp_path: Path, marker: str, flags: str) 
 
 
 def test_a_client_is_closed_with_its_loop_or_its_server() -> None:
+    args = ["PING"] if redis.VERSION < (5, 3) else []  # Later versions deprecate the argument.
     with asyncio.Runner() as runner:
         with Server() as server:
             pools = [server.async_client().connection_pool for _ in range(2)]
-            assert not asyncio.run(pools[0].get_connection()).is_connected
-            connection = runner.run(pools[1].get_connection())
+            assert not asyncio.run(pools[0].get_connection(*args)).is_connected
+            connection = runner.run(pools[1].get_connection(*args))
             assert connection.is_connected
         assert not connection.is_connected
 
