@@ -1,6 +1,14 @@
 """Checks that a module's .py, .pxd and .pyx files agree in names and signatures. `make lint` runs this.
 
 It only reads the sources and does not import Starling, so it can run during `make compiled`.
+
+- Each class and function in a .pxd file is defined, with the same bases, parameter names and optional
+  parameters.
+- A `cdef class` or one of its bases declares every attribute that its methods assign on `self`.
+- A .pyx file has the public functions of its .py counterpart, the public members of the classes in both, and
+  all names that other modules import at their top level. INTENDED_DIFFERENCES lists the exceptions.
+- No module imports a `cdef` function or variable with a Python `import`.
+- No uncompiled module passes a `cdef` method as a callback.
 """
 
 from __future__ import annotations
@@ -8,7 +16,7 @@ from __future__ import annotations
 import gc
 import re
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -35,6 +43,10 @@ INTENDED_DIFFERENCES = {
 _IMPORT = re.compile(r"\nfrom starling\.(\S+) import (\([^)]*|[^#\n]*)")
 """Matches a top-level import. Parsing every module for these would be slow."""
 
+_NAME = re.compile(r"(?:(?<=def )|(?<=self\.)(?=\w+(?::| =|,))|(?<=\n    )(?=\w+(?::| =)))\w+")
+"""Matches the name of a function or an attribute where it is defined."""
+_REFERENCE = re.compile(r"\.(\w+)\b(?!\()")
+
 
 class Sources:
     """A source tree. All paths but `root` are relative to it."""
@@ -43,11 +55,12 @@ class Sources:
         found = (path for name in FOLDERS for path in (root / name).rglob("[!.]*"))
         self._paths = {path.relative_to(root) for path in found if path.suffix in (".py", ".pxd", ".pyx")}
         self._read = cache(lambda path: read_outline(root / path))
-        self._imported = defaultdict(set)
+        self._texts = {path: (root / path).read_text(encoding="utf-8") for path in self._paths}
+        self._imported = defaultdict(dict)
         for path in self._paths:
             if path == self._compiled_source(path):
-                for module, names in _IMPORT.findall("\n" + (root / path).read_text(encoding="utf-8")):
-                    self._imported[module].update(re.findall(r"\w+", names))
+                for module, names in _IMPORT.findall("\n" + self._texts[path]):
+                    self._imported[module].update(dict.fromkeys(re.findall(r"\w+", names), path))
 
     def mismatches(self) -> Iterator[str]:
         compiled = {path.with_suffix(".py") for path in self._paths if path.suffix in (".pxd", ".pyx")}
@@ -55,8 +68,10 @@ class Sources:
             pxd, source = py.with_suffix(".pxd"), self._compiled_source(py)
             yield from _unimplemented(pxd, self._members(pxd), source, self._members(source))
             yield from self._undeclared_attributes(source)
+            yield from self._hidden_imports(source)
             if source != py:
                 yield from self._differences(py, source)
+        yield from self._hidden_references(compiled)
 
     def _compiled_source(self, path: Path) -> Path:
         return path.with_suffix(".pyx" if path.with_suffix(".pyx") in self._paths else ".py")
@@ -86,9 +101,39 @@ class Sources:
                     if not known & {attribute, "__dict__"}:
                         yield f"{source}:{line}: cdef class {name} does not declare {attribute}"
 
+    def _hidden_imports(self, source: Path) -> Iterator[str]:
+        """Such an import raises ImportError in the compiled build. visibility.py checks classes' members."""
+        for path in dict.fromkeys((source.with_suffix(".pxd"), source)):
+            for name, each in self._members(path).items():
+                importer = self._imported[_module(source)].get(name)
+                if importer and each.visibility == "private":
+                    yield f"{path}:{each.line}: {name} exists only in C, but {importer} imports it"
+
+    def _hidden_references(self, compiled: set[Path]) -> Iterator[str]:
+        """mypy shows visibility.py no method that is passed as a callback. So such a method is found by
+        its name, if only C functions have that name.
+        """
+        names = Counter(
+            name for path, text in self._texts.items() if path.suffix == ".py" for name in _NAME.findall(text)
+        )
+        names.update({path.stem for path in self._paths})  # An import has a dot before the module's name.
+        hidden = Counter(
+            name
+            for py in compiled
+            for top in [self._members(py.with_suffix(".pxd"))]
+            for members in (top, *(each.members for each in top.values()))
+            for name, each in members.items()
+            if each.kind == "function" and each.visibility == "private"
+        )
+        only_in_c = {name for name, count in hidden.items() if 0 < names[name] <= count}
+        for path in sorted(self._paths - compiled):
+            if path.suffix == ".py":
+                for name in sorted(only_in_c.intersection(_REFERENCE.findall(self._texts[path]))):
+                    yield f"{path}: {name} exists only in C, but this module is not compiled"
+
     def _differences(self, py: Path, pyx: Path) -> Iterator[str]:
         """The .pyx file may offer more, because mypy keeps Python code to what the .py file has."""
-        imported = self._imported[".".join(py.with_suffix("").parts)]
+        imported = self._imported[_module(py)]
         compiled = self._members(pyx.with_suffix(".pxd")) | self._members(pyx)
         for name, pure in self._members(py).items():
             if name not in imported and (_is_private(name) or pure.kind not in ("class", "function")):
@@ -99,6 +144,10 @@ class Sources:
                     yield from _unreplaced(f"{name}.{member}", py, each, offered.get(member))
             elif pure.kind == "function" or name in imported:
                 yield from _unreplaced(name, py, pure, compiled.get(name))
+
+
+def _module(path: Path) -> str:
+    return ".".join(path.with_suffix("").parts)
 
 
 def _is_private(name: str) -> bool:

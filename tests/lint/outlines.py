@@ -29,6 +29,10 @@ class Outline:
     """The full name of what is imported."""
     is_cdef_class: bool = False
     has_body: bool = True
+    visibility: str = "public"
+    """What Python code may do with it: public, readonly, or private for what exists only in C."""
+    typed: set[str] = field(default_factory=set)
+    """The parameters of a C function that have a type other than `object`."""
 
     def settable(self) -> set[str]:
         """Returns the attributes that need no `__dict__`. An annotation in a .py file declares none."""
@@ -118,9 +122,9 @@ def _cython_members(parent: Nodes.Node) -> Iterator[tuple[str, Outline]]:
             case Nodes.DefNode():
                 yield node.name, _def_function(node)
             case Nodes.CFuncDefNode():
-                yield _declared(node.declarator, has_body=True)
+                yield _declared(node, node.declarator)
             case Nodes.CVarDefNode():
-                yield from (_declared(each, has_body=False) for each in node.declarators)
+                yield from (_declared(node, each) for each in node.declarators)
             case Nodes.FromCImportStatNode():
                 for _, name, alias in node.imported_names:
                     yield alias or name, Outline("import", line, origin=f"{node.module_name}.{name}")
@@ -156,15 +160,22 @@ def _def_function(node: Nodes.DefNode) -> Outline:
     return Outline("function", node.pos[1], signature=signature)
 
 
-def _declared(declarator: Nodes.CDeclaratorNode, *, has_body: bool) -> tuple[str, Outline]:
+def _declared(node: Nodes.StatNode, declarator: Nodes.CDeclaratorNode) -> tuple[str, Outline]:
     """The declarator next to the name decides the kind, so a pointer to a function is a variable."""
     outer = None
     while not isinstance(declarator, Nodes.CNameDeclaratorNode):
         outer, declarator = declarator, declarator.base
     if not isinstance(outer, Nodes.CFuncDeclaratorNode):
-        return declarator.name, Outline("variable", declarator.pos[1])
-    signature = _signature([_parameter(each) for each in outer.args], None, [], None)
-    return declarator.name, Outline("function", declarator.pos[1], signature=signature, has_body=has_body)
+        return declarator.name, Outline("variable", declarator.pos[1], visibility=node.visibility)
+    named = (each for each in outer.args if getattr(each.base_type, "name", "") != "object")
+    return declarator.name, Outline(
+        "function",
+        declarator.pos[1],
+        signature=_signature([_parameter(each) for each in outer.args], None, [], None),
+        has_body=isinstance(node, Nodes.CFuncDefNode),
+        visibility="public" if node.overridable else "private",
+        typed={each.declarator.declared_name() for each in named},
+    )
 
 
 def _parameter(node: Nodes.CArgDeclNode) -> tuple[str, object]:

@@ -87,6 +87,7 @@ def test_files_that_agree_pass(tmp_path: Path) -> None:
         ("cache.py", "lazily=False", "*, lazily=False", "but a function (self, *, lazily=...)"),
         ("cache.py", "Cache(Table)", "Cache", "Cache is a class (Table), but a class ()"),
         ("cache.py", "LIMIT,", "_helper,", "_helper is missing from table.pyx"),
+        ("cache.py", "LIMIT,", "twice,", "twice exists only in C, but cluster/cache.py imports it"),
         ("cache.pxd", ", hits", "", "cluster/cache.py:5: cdef class Cache does not declare hits"),
         ("table.pxd", "size", "length", "Cache does not declare size"),
         ("table.pxd", "compare", "order", "table.pyx:4: cdef class Table does not declare compare"),
@@ -106,6 +107,16 @@ def test_files_that_agree_pass(tmp_path: Path) -> None:
 )
 def test_a_planted_mismatch_is_reported(tmp_path: Path, name: str, old: str, new: str, message: str) -> None:
     assert message in check(tmp_path, FILES | {name: FILES[name].replace(old, new)})
+
+
+@pytest.mark.parametrize("keyword", ["cpdef", "cdef"])
+def test_a_callback_must_be_visible_to_python(tmp_path: Path, keyword: str) -> None:
+    changed = {
+        "user.py": "call_soon(cache.clear)\n",
+        "cache.pxd": FILES["cache.pxd"].replace("cpdef", keyword),
+    }
+    message = "cluster/user.py: clear exists only in C, but this module is not compiled"
+    assert check(tmp_path, FILES | changed) == (message if keyword == "cdef" else None)
 
 
 def test_a_pxd_file_without_its_module_is_reported(tmp_path: Path) -> None:
