@@ -9,7 +9,7 @@ from starling.tools.bench.labels import label
 from starling.tools.bench.records import Record
 from starling.tools.bench.table import Cells
 
-_UNITS = {"/s": "/s", "us": " µs", "us CPU": " µs of CPU time", "x": " times", "instr": ""}
+_UNITS = {"/s": "/s", "us": " µs", "us CPU": " µs of CPU time", "x": " times"}
 
 
 def comparison(title: str, rows: Sequence[Record], describe: Callable[[Record], str] = label) -> str:
@@ -17,10 +17,6 @@ def comparison(title: str, rows: Sequence[Record], describe: Callable[[Record], 
     lines: list[Cells] = [(title, "Starling", "Redis", "Valkey", "Ratio")]
     for each in rows:
         unit = _UNITS.get(each.unit, f" {each.unit}")
-        if title.startswith("CPU time"):
-            unit = unit.removesuffix(" of CPU time")
-        elif title.startswith("Share"):
-            unit = ""
         figures = (text and f"{Decimal(text):,}{unit}" for text in (each.starling, each.redis, each.valkey))
         lines.append((describe(each), *figures, each.ratio))
     filled = [column for column in zip(*lines, strict=True) if any(column[1:])]

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from starling.tools.bench.acl import run_acl
+from starling.tools.bench.archive import run_archive
 from starling.tools.bench.atomic_migration import run_atomic_migration
 from starling.tools.bench.commands import run_commands
 from starling.tools.bench.conditions import (
@@ -82,6 +83,7 @@ SECTIONS = {
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
     "hangs": Section("A hung primary among 20 nodes", run_hangs, 600, is_optional=True),
     "rebalance": Section("redis-cli's rebalance on 20 nodes", run_rebalance, 900, is_optional=True),
+    "archive": Section("The archive", run_archive, 600, is_optional=True),
 }
 PUBLISHED = ("routing", "hangs", "rebalance")
 """The optional sections that the page shows in full, and that `--write` therefore runs by default."""

@@ -87,19 +87,12 @@ def test_more_memory_and_more_cpu_time_both_give_a_ratio_below_one(page: Path) -
     assert stored(page) == rows and not [each.row for each in rows if each.row in text]
 
 
-def test_a_table_of_cpu_times_does_not_repeat_that_in_each_cell(page: Path) -> None:
-    section, row = "Three nodes with an AOF, without pipelining", "deployed:async:set:1:primary-cpu"
-    write_workloads(page, "2 cores.", [GET._replace(section=section, row=row, unit="us CPU")])
-    assert "| SET, 1 client | 1.00 µs | 2.00 µs | 3.00 µs | 2.00 |" in page.read_text()
-
-
-def test_status_commands_and_the_startup_time_are_shown_once(page: Path) -> None:
+def test_the_startup_time_is_shown_once(page: Path) -> None:
     start = GET._replace(section=WORKLOAD_SECTIONS["empty"].title, row="empty:cluster:start", unit="ms")
-    write_workloads(page, "2 cores.", [GET._replace(row="info"), start])
+    write_workloads(page, "2 cores.", [start])
     title = SECTIONS["start"].title
     write_section(page, "2 cores", [EVAL._replace(section=title)], [title])
-    text = page.read_text()
-    assert (text.count("\n| INFO |"), text.lower().count("startup")) == (1, 1)
+    assert page.read_text().lower().count("startup") == 1
 
 
 def test_a_run_of_either_suite_drops_rows_that_no_longer_exist(page: Path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from functools import partial
-from statistics import geometric_mean
+from statistics import geometric_mean, median
 
 from starling.tools.bench.labels import label
 from starling.tools.bench.markdown import comparison, table
@@ -15,11 +15,9 @@ from starling.tools.bench.servers import STARLING
 from starling.tools.bench.table import Cells
 from starling.tools.bench.workloads.report import command_mean, headlines
 from starling.tools.bench.workloads.sections import WORKLOADS
-from starling.tools.bench.workloads.sharded_search import NODES, SUBJECTS, costs_by_query
+from starling.tools.bench.workloads.sharded_search import NODES, costs_by_query
 
 _DIRECT = "deployed:(?!relayed).*"
-_MAIN_JSON_ROWS = r"json\.([gs]et:(whole|member|filter|descent)|numincrby|arrappend|merge):10kb"
-_MAIN_SEARCH_ROWS = r"search\.((tag|range|text|sorted|write|.*knn.*):25k|.*knn:250k)"
 _SUMMARIES = {
     "Three nodes with an AOF, without pipelining": (
         ("Throughput overall", "deployed", f"{_DIRECT}:rate"),
@@ -41,6 +39,7 @@ _SUMMARIES = {
         ("One command on a huge value", "large", ".*:cpu"),
         ("Slowdown with ten times the data", "growth", ".*"),
     ),
+    "Latency on one node": (("Slowest GET during heavy work", "waits", ".*:longest"),),
     "Memory on one node": (
         ("Newly written data, per string or element", "shapes", ".*"),
         ("After eviction, deletes or expiry", "aged", ".*:resident"),
@@ -50,6 +49,10 @@ _SUMMARIES = {
         ("CPU time for whole documents", "json", ".*:whole:.*"),
         ("CPU time of path commands", "json", r"json\.(?!memory|.*:whole:).*"),
         ("Memory", "json", r"json\.memory:.*"),
+    ),
+    "Bloom filters, beside Redis with RedisBloom": (
+        ("CPU time", "bloom", r"bf\.(?!memory).*"),
+        ("Memory", "bloom", r"bf\.memory:.*"),
     ),
     "Search, beside Redis with RediSearch": (
         ("CPU time of queries without sorting", "search", r"search\.(tag|range|text|aggregate).*"),
@@ -66,7 +69,13 @@ _REMARKS = {
     "json-growth-worst": "A counter in a document ten times as large costs at most {:.2f} times as much.",
 }
 """The headline figures that do not compare Starling with another server."""
-_SLOWEST, _LARGEST = 8, 3
+_SIZING = {
+    "Throughput of three nodes": ("deployed", r"deployed:(async|acks):set:\d+:rate"),
+    "Growth of a primary's AOF per write": ("deployed", ".*aof-size"),
+    "Indexes, per document": ("search", ".*(build|memory):25k"),
+    "Fixed costs of a node": ("empty", ".*:(start|memory|idle)"),
+}
+"""The tables of absolute figures, each with its section and pattern. The CSV file has the other rows."""
 _subject = partial(label, with_figure=False)
 
 
@@ -84,55 +93,24 @@ def paragraphs(records: Sequence[Record]) -> Iterator[str]:
         yield table(lines, "|---|--:|--:|--:|---|")
     found = headlines({name: list(map(_as_row, _select(rows, name))) for name in WORKLOADS})
     yield from (_REMARKS[each.id].format(each.value) for each in found if each.id in _REMARKS)
+    yield _shard_costs(_select(rows, "sharded-search"))
     if failed := [label(each) for each in rows if not each.starling]:
         yield f"Not counted, because Starling failed: {'; '.join(failed)}."
-    yield "### Selected cases"
-    yield from _comparisons(rows)
-
-
-def _comparisons(rows: Sequence[Record]) -> Iterator[str]:
-    select = partial(_select, rows)
-    sets = r"deployed:(async|acks):set:\d+"
-    status = select("commands", "info|cluster-.*")
-    others = [each for each in select("commands") if each not in status]
-    tables = {
-        "Throughput of three nodes": select("deployed", f"{sets}:rate"),
-        "CPU time per request on their primary": select("deployed", f"{sets}:primary-cpu"),
-        "Growth of a primary's AOF per write": select("deployed", ".*aof-size"),
-        "Instructions per request with two replicas": select("instructions", ".*:executed"),
-        "CPU time per request in applications": select("mixes") + select("production", "production:all:.*"),
-        "CPU time per script call": select("lua"),
-        "CPU time of status commands": status,
-        "CPU time of other commands, worst ratios": worst_first(others)[:_SLOWEST],
-        "Memory per string or element, worst ratios": worst_first(select("shapes"))[:_LARGEST],
-        "CPU time of JSON commands": select("json", _MAIN_JSON_ROWS),
-        "Memory per JSON document": select("json", r"json\.memory:.*:10kb"),
-        "CPU time of Search requests": select("search", _MAIN_SEARCH_ROWS),
-        "Indexes, per document": select("search", ".*(build|memory):25k"),
-        "Share of the ten nearest vectors found": select("search", ".*recall:.*"),
-    }
-    yield from (comparison(title, some, _subject) for title, some in tables.items())
-    yield _shard_costs(select("sharded-search"))
-    yield comparison("Latency during other work", select("waits", ".*:longest|wait:monitored:p99"))
-    yield comparison("Fixed costs of a node", select("empty", ".*:(start|memory|idle)"))
+    yield "### Figures for sizing"
+    for title, (section, pattern) in _SIZING.items():
+        yield comparison(title, _select(rows, section, pattern), label if section == "empty" else _subject)
 
 
 def _shard_costs(rows: Sequence[Record]) -> str:
-    lines: list[Cells] = [
-        (
-            "CPU time of all shards together",
-            "One node",
-            "Three shards",
-            "Times one node",
-            "Each further shard",
-        )
-    ]
-    values = {each.row: float(each.starling) for each in rows if float(each.starling or 0)}
-    for name, (one, three, most) in costs_by_query(values).items():
-        further, subject = (most - three) / (NODES[2] - NODES[1]), SUBJECTS[name]
-        figures = f"{one:,.0f} µs", f"{three:,.0f} µs", f"{three / one:.1f}", f"{further:,.0f} µs"
-        lines.append((subject[0].upper() + subject[1:], *figures))
-    return table(lines, "|---|--:|--:|--:|--:|")
+    costs = costs_by_query({each.row: float(each.starling) for each in rows if float(each.starling or 0)})
+    if not costs:
+        return ""
+    factors = [three / one for one, three, _ in costs.values()]
+    further = median((most - three) / (NODES[2] - NODES[1]) for _, three, most in costs.values())
+    return (
+        f"On three shards, a Search query needs {min(factors):.1f} to {max(factors):.1f} times the CPU time "
+        f"of one node. Each further shard adds a median of {further:,.0f} µs."
+    )
 
 
 def _select(rows: Sequence[Record], section: str, pattern: str = ".*") -> list[Record]:

@@ -161,6 +161,14 @@ def _json_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         yield _highest("json-growth-worst", "growth at ten times the size, worst", growth, 2.0)
 
 
+_SEARCH_QUERIES = r"search\.(tag|range|text|sorted|aggregate|flat-(knn|filtered|user)).*:100k"
+_SEARCH_TARGETS = {
+    "aggregate-counts": 0.02, "aggregate-sortable": 0.2, "aggregate-total": 0.1, "aggregate-sums": 0.5,
+    "text": 0.3, "text-any": 0.4, "text-prefix": 0.7, "text-fuzzy": 1.0,
+    "tag-rare": 1.5, "flat-user-knn": 1.5, "json-build": 1.5,
+}  # fmt: skip
+
+
 def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     for name, pattern, title, at_most in (
         ("query", "(tag|range|text|sorted)[-:]", "CPU time, queries", 1.5),
@@ -174,6 +182,12 @@ def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
             row: 1 / each for row, each in _ratios(rows).items() if re.match(f"search.{pattern}", row)
         }:
             yield _highest(f"search-{name}-worst", f"times the {title}", costs, at_most)
+    costs = {row: 1 / each for row, each in _ratios(rows).items()}
+    for name, at_most in _SEARCH_TARGETS.items():
+        if cost := costs.get(row := f"search.{name}:100k"):
+            yield Headline(row, f"times the CPU time, {name}", cost, at_most=at_most)
+    if queries := [cost for row, cost in costs.items() if re.fullmatch(_SEARCH_QUERIES, row)]:
+        yield Headline("search-query-mean", "times the CPU time, mean", geometric_mean(queries), at_most=0.5)
     ours = _values(rows, STARLING.name)
     yield from (Headline(row, row, each, 0.95) for row, each in ours.items() if "recall" in row)
     if (scan := ours.get("search.hnsw-knn:250k")) and (exact := ours.get("search.flat-knn:250k")):
@@ -297,7 +311,7 @@ def _remarks(results: Results) -> Iterator[str]:
         if row.value(STARLING.name) is None:
             reason = row.errors.get(STARLING.name, "its data could not be loaded")
             yield f"Not counted, because Starling failed: {row.id} ({reason})."
-    for name, module in (("JSON", "RedisJSON"), ("Search", "RediSearch")):
+    for name, module in (("JSON", "RedisJSON"), ("Bloom", "RedisBloom"), ("Search", "RediSearch")):
         if (section := results.get(name.lower())) and not _ratios(section):
             yield f"To compare the {name} rows, set {MODULES_VARIABLE} to a redis-server that loads {module}."
             rows = [row for row in rows if row not in section]

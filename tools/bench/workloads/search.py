@@ -5,6 +5,7 @@ A row's ID ends with the number of documents.
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
@@ -26,6 +27,7 @@ from starling.tools.bench.workloads.search_data import (
     NEIGHBORS,
     QUERIES,
     SCHEMA,
+    USERS,
     embeddings,
     knn,
     product,
@@ -33,18 +35,23 @@ from starling.tools.bench.workloads.search_data import (
 )
 from starling.tools.bench.workloads.targets import Target, fresh_targets, send_to_all
 
-SIZES = {"25k": 25_000, "250k": 250_000}
+SIZES = {"25k": 25_000, "100k": 100_000, "250k": 250_000}
 _FIELD_ROWS = {
     "build": "build of an index of tags, numbers and text",
     "memory": "memory of an index of tags, numbers and text",
     **{name: f"query for {text}" for name, (text, _) in QUERIES.items()},
-    "write": "HSET of five indexed fields",
+    "write": "HSET of six indexed fields",
 }
 _FLAT_ROWS = {
     "flat-build": "build of a FLAT index",
     "flat-memory": "memory of a FLAT index",
     "flat-knn": "exact KNN",
     "flat-filtered": "exact KNN among 5% of the vectors",
+    "flat-user-knn": "exact KNN among one user's ten vectors",
+}
+_JSON_ROWS = {
+    "json-build": "build of a FLAT index of JSON documents",
+    "json-memory": "memory of a FLAT index of JSON documents",
 }
 _HNSW_ROWS = {
     "hnsw-build": "build of an HNSW index",
@@ -53,8 +60,9 @@ _HNSW_ROWS = {
     "hnsw-knn": "HNSW query at Starling's recall",
     "hnsw-knn95": "HNSW query at a recall of at least 0.95",
 }
-SUBJECTS = _FIELD_ROWS | _FLAT_ROWS | _HNSW_ROWS
+SUBJECTS = _FIELD_ROWS | _FLAT_ROWS | _JSON_ROWS | _HNSW_ROWS
 
+_VECTOR = f"6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC COSINE"
 _PROBES = 200
 _EFFORTS = [0, *(round(10 * 1.25**power) for power in range(1, 22))]
 """The values of EF_RUNTIME to try, up to about 1,000. The first stands for the default."""
@@ -79,6 +87,7 @@ def run_search(plan: Plan) -> Rows:
     groups: list[tuple[dict[str, str], Callable[[_Run], Rows]]] = [
         (_FIELD_ROWS, _fields),
         (_FLAT_ROWS, _flat),
+        (_JSON_ROWS, _json),
         (_HNSW_ROWS, _hnsw),
     ]
     for size in (size for size in SIZES if plan.rows or SIZES[size] <= plan.keys):
@@ -105,9 +114,9 @@ class _Run:
     def row(self, name: str, unit: str, *rounds: dict[str, float]) -> Row:
         return row_of(f"search.{name}:{self._size}", unit, *rounds)
 
-    def build(self, prefix: str, schema: str, document: _Source) -> Rows:
+    def build(self, prefix: str, schema: str, document: _Source, on: str = "HASH") -> Rows:
         """Loads the documents and indexes them. Yields the index's CPU time and memory per document."""
-        create = request(f"FT.CREATE idx PREFIX 1 doc: SCHEMA {schema}")
+        create = request(f"FT.CREATE idx ON {on} PREFIX 1 doc: SCHEMA {schema}")
         # The libraries that a server loads for its first index are no cost per document.
         for target in self.targets:
             target.send(list(pipelines([[create, *map(document, range(50)), _CATCH_UP]])))
@@ -190,12 +199,21 @@ class _Vectors:
         self._probes, self._stored = vectors[:_PROBES], vectors[_PROBES:]
 
     def build(self, algorithm: str) -> Rows:
-        field = f"vector VECTOR {algorithm} 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC COSINE"
         return self._run.build(
             f"{algorithm.lower()}-",
-            f"category TAG {field}",
-            lambda n: request(f"HSET doc:{n} category c{n % 20} vector ?", self._stored[n].tobytes()),
+            f"category TAG owner TAG vector VECTOR {algorithm} {_VECTOR}",
+            lambda n: request(
+                f"HSET doc:{n} category c{n % 20} owner u{n // 10} vector ?", self._stored[n].tobytes()
+            ),
         )
+
+    def build_json(self) -> Rows:
+        def document(number: int) -> Request:
+            fields = {"category": f"c{number % 20}", "vector": self._stored[number].tolist()}
+            return request(f"JSON.SET doc:{number} $ ?", json.dumps(fields))
+
+        schema = f"$.category AS category TAG $.vector AS vector VECTOR FLAT {_VECTOR}"
+        return self._run.build("json-", schema, document, "JSON")
 
     def query(self, number: int, effort: int = 0, condition: str = "*") -> Request:
         return knn(self._probes[number % _PROBES].tobytes(), effort, condition)
@@ -220,6 +238,11 @@ def _flat(run: _Run) -> Rows:
     yield from vectors.build("FLAT")
     yield from run.timed("flat-knn", vectors.query)
     yield from run.timed("flat-filtered", lambda n: vectors.query(n, condition=f"@category:{{c{n % 20}}}"))
+    yield from run.timed("flat-user-knn", lambda n: vectors.query(n, condition=f"@owner:{{u{n % USERS}}}"))
+
+
+def _json(run: _Run) -> Rows:
+    return _Vectors(run).build_json()
 
 
 def _hnsw(run: _Run) -> Rows:

@@ -55,9 +55,8 @@ def test_each_kind_of_row_has_its_own_target() -> None:
     }
 
 
-def test_the_page_has_the_main_rows_and_a_summary() -> None:
+def test_the_page_has_a_summary() -> None:
     rows = [Record(WORKLOADS, "JSON documents", row, "us", "1", "2", ratio="2") for row in document_ids()]
     text = "\n".join(paragraphs(rows))
-    assert "| JSON.GET of a member, on documents of 10 kB | 1 µs | 2 µs | 2 |" in text
     assert "| CPU time for whole documents | 9 |" in text and "| Memory | 6 |" in text
     assert "costs at most 1.00 times as much" in text

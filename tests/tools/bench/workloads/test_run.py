@@ -82,8 +82,8 @@ def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.
     assert main(["bench", "--workloads", "--write", str(page)]) == 0
     text = page.read_text()
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
-    assert "| PING | 2.00 µs | 4.00 µs | 2.00 |" in text and "| 1 | 2.00 | 2.00 | PING |\n" in text
-    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 5
+    assert "| 1 | 2.00 | 2.00 | PING |\n" in text
+    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 6
     assert main(["bench", "--only", "waits", "--write", str(page)]) == 0
     assert page.read_text() == text
     page.with_suffix(".svg").unlink()

@@ -26,7 +26,9 @@ def test_every_row_of_a_size_is_measured(monkeypatch) -> None:
     assert rows["search.hnsw-recall:25k"] == 1
 
 
-@pytest.mark.parametrize(("rows", "servers"), [((), [2, 2, 2, 2, 2, 1]), (["search.hnsw-knn:250k"], [2])])
+@pytest.mark.parametrize(
+    ("rows", "servers"), [((), [2, 2, 2, 2] + [2, 2, 2, 1] * 2), (["search.hnsw-knn:250k"], [2])]
+)
 def test_the_peer_builds_the_large_graph_only_on_request(monkeypatch, rows, servers) -> None:
     started = []
 
@@ -36,7 +38,7 @@ def test_the_peer_builds_the_large_graph_only_on_request(monkeypatch, rows, serv
 
     monkeypatch.setenv(MODULES_VARIABLE, "true")
     monkeypatch.setattr(search, "fresh_targets", fresh_targets)
-    for name in ("_fields", "_flat", "_hnsw"):
+    for name in ("_fields", "_flat", "_json", "_hnsw"):
         monkeypatch.setattr(search, name, lambda _: [])
     list(search.run_search(Plan([STARLING], 1, 0, 250_000, rows=rows)))
     assert started == servers
@@ -53,11 +55,20 @@ def test_each_kind_of_row_has_its_own_target() -> None:
     }
 
 
+def test_the_main_queries_have_targets_with_100_000_documents() -> None:
+    costs = {"aggregate-counts:100k": 0.4, "text:100k": 2.5, "text:25k": 9}
+    rows = [row_of(f"search.{row}", " us", {"Starling": cost, "Redis": 10}) for row, cost in costs.items()]
+    cells = {each.id: each.cells()[1:] for each in headlines({"search": rows})}
+    assert cells["search.aggregate-counts:100k"] == ("0.04", "<= 0.02", "missed")
+    assert cells["search.text:100k"] == ("0.25", "<= 0.3", "")
+    assert cells["search-query-mean"] == ("0.10", "<= 0.5", "")
+
+
 def test_the_page_has_the_main_rows_and_a_summary() -> None:
     rows = [Record(WORKLOADS, "Search", row, "us", "1", "2", ratio="2") for row in search.search_ids()]
     text = "\n".join(paragraphs(rows))
-    assert "| Exact KNN, with 25,000 documents | 1 µs | 2 µs | 2 |" in text
-    assert "| Memory of indexes | 6 |" in text
+    assert "| Build of a FLAT index, with 25,000 documents | 1 µs | 2 µs | 2 |" in text
+    assert "| Memory of indexes | 12 |" in text
 
 
 @pytest.mark.e2e
@@ -74,4 +85,5 @@ def test_shards_are_compared_with_one_node() -> None:
         ("2.50", "<= 2.0", "missed")
     ]
     records = [Record(WORKLOADS, "Search across shards", row, "us", str(cost)) for row, cost in costs.items()]
-    assert "| HNSW query | 100 µs | 250 µs | 2.5 | 40 µs |" in "\n".join(paragraphs(records))
+    text = "\n".join(paragraphs(records))
+    assert "needs 2.5 to 2.5 times the CPU time" in text and "adds a median of 40 µs" in text
