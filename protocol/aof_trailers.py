@@ -18,6 +18,9 @@ Under load, a *run* of short trailers lies between two full ones:
 
 Here the delta accounts for every byte of the batch, so it gives the batch's size and the growth of the
 offset. The checksum has six digits of base 64, from `?` to `~`. The first short trailer follows run_header().
+For example, `#c41g1A~kPx_` says that the stream has the batch's 41 bytes and one GETACK. A run begins at the
+fifth batch without a pause. A full trailer ends it at a checkpoint, after a cron interval without writes, at
+a clean stop, and for any unusual batch, such as one that changes the database.
 
 Releases 1.1 and 1.2 skip short trailers. For them, the full trailer after a run counts the run in its batch,
 and its delta begins with `f0s<run bytes>`. They fail at `f0`, instead of serving a stream without the run.

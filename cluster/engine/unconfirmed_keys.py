@@ -24,7 +24,7 @@ _NO_LIMITS = Limits(2**63 - 1, 2**63 - 1)
 def reads_data(spec: CommandSpec) -> bool:
     """Returns whether a command's reply can depend on keys or function libraries."""
     if spec.name.startswith("ft.cursor"):
-        return False  # FT.AGGREGATE has waited for these rows, and an error in their place would lose them.
+        return False  # Each batch of rows has waited, and an error in their place would lose them.
     return "readonly" in spec.flags or spec.writes or spec.name in _READS_LIBRARIES or _reads_any_key(spec)
 
 

@@ -2,6 +2,14 @@
 
 The same class runs in the real process (process.py) and in the simulator (tools/sim). Command handlers call
 into the node through engine_host.py, and the gossip and failover state machine does so through core/host.py.
+
+ServerNode builds its parts in order, and passes each its collaborators in the constructor. Two groups build
+their own: Persistence, and in cluster mode ClusterParts. Other packages change these parts only through their
+methods.
+
+A part calls one that is built later through the object that owns both, and never from its constructor. The
+World and the layers below cluster/node cannot know the parts, so they have hooks, such as `World.on_error`.
+tests/cluster/node/test_ownership.py lists the permitted calls of both kinds.
 """
 
 from __future__ import annotations

@@ -15,8 +15,14 @@ def snippet(title, *, sharded):
     return code if sharded else re.sub(r".* sharded only\n", "", code)
 
 
+def user_rules(page=PAGE):
+    """Returns the arguments of ACL SETUSER with which a page adds the user `app`."""
+    return shlex.split(
+        re.search(r"starling acl setuser a:7000 (app .*)", (manual.DOCS / page).read_text())[1]
+    )
+
+
 def restricted_url(cluster):
     """Adds the page's user to a cluster of `starling.testing`, and returns the URL that logs in as it."""
-    (command,) = manual.code_blocks((manual.DOCS / PAGE).read_text(), "sh")
-    cluster.client().execute_command("ACL SETUSER", *shlex.split(command.partition("a:7000")[2]))
+    cluster.client().execute_command("ACL SETUSER", *user_rules())
     return cluster.url.replace("://", "://app:PASSWORD@")

@@ -3,7 +3,10 @@
 import re
 from pathlib import Path
 
+import pytest
 
+
+@pytest.mark.filterwarnings("ignore:.*experimental")
 def test_the_guide_works(launch, monkeypatch):
     monkeypatch.setenv("REDIS_URL", f"redis://127.0.0.1:{launch('starling').port}")
     page, names = (Path(__file__).parents[2] / "docs" / "search.md").read_text(), {}

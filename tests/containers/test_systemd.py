@@ -8,7 +8,7 @@ from tests.containers import systemd
 from tests.containers.base_images import ROOT, ingredients
 from tests.containers.conftest import unavailable
 from tests.containers.engine import wait_for
-from tests.support.manual import DOCS, code_blocks
+from tests.support.manual import DOCS, code_blocks, section
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(1800), pytest.mark.xdist_group("systemd")]
 
@@ -138,3 +138,19 @@ def test_a_node_writes_only_to_the_documented_folders_and_does_not_stop_unsaved(
     assert (host.sh(f"{cli} PING"), unit(host, "lone", "ActiveState")) == ("PONG", "deactivating")
     host.sh(f"{cli} SHUTDOWN NOSAVE")
     wait_for("the stop to end", lambda: unit(host, "lone", "ActiveState") == "inactive")
+
+
+def test_the_confined_archiver_records_as_its_restricted_user_and_outlives_a_kill(host):
+    create_user = code_blocks(section("archive.md", "Set it up"), "sh")[0]
+    (install,) = code_blocks(section("service.md", "The archiver"), "sh")
+    host.sh(
+        f"""cd /src; export {AUTH} PATH=/opt/starling/bin:$PATH PIP_NO_INDEX=1
+        export PIP_FIND_LINKS={ingredients()[1]}
+        {create_user}{install}""".replace("a:7000", "localhost:7000")
+    )
+    starts = "journalctl -u starling-archive@prod | grep -c 'Restore points begin at' || :"
+    wait_for("a restore point", lambda: host.sh(starts) == "1")
+    host.sh("systemctl kill --signal=KILL starling-archive@prod")
+    wait_for("the restart", lambda: host.sh(starts) == "2")
+    host.sh("systemctl disable --now starling-archive@prod")
+    assert "intact" in host.sh("/opt/starling/bin/starling archive verify /var/lib/starling-archive/prod")

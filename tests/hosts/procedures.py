@@ -7,17 +7,23 @@ import json
 import re
 import shlex
 from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
 
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.protocol.keyslot import key_slot
+from starling.tools.up.certificates import CertificateAuthority
 from starling.tools.up.processes import NODE_COMMAND
+from tests.hosts import catalog
 from tests.hosts.site import ADDRESSES
 from tests.support import manual
 from tests.support.waiting import until
 
+ARCHIVE = "archive.md"
 BACK_UP = "procedures/restore.md", "Back up and restore"
 LOST_SHARD = "procedures/lost-shard.md"
 REPLACE = "procedures/replace.md"
+SCHEMA = "procedures/schema.md"
 STOP_AND_START = "procedures/restart.md", "Stop and start the whole cluster"
 WAIT = "starling status a:7000 --wait --timeout 120"
 
@@ -60,6 +66,26 @@ def upgrade_all_nodes(site, before_each=lambda: None):
 def stop_and_start(site):
     with _restarting_all(site):
         site.follow(*STOP_AND_START)
+
+
+def turn_on_tls(site):
+    """Uses certificates that have only host names. Returns the flags that the tools need from then on."""
+    folder = Path(site.shell("pwd").strip())
+    ca = CertificateAuthority(folder, datetime.now(UTC))
+    (directives,) = manual.code_blocks(manual.section("security.md", "TLS"), "")
+    (folder / "tls.conf").write_text(directives)
+    site.follow(*STOP_AND_START, 1, 2, 3)
+    for name in (*site.names, "admin"):
+        ca.issue("node", (name,))
+        site.shell(f"scp ca.crt node.crt node.key tls.conf {name}:/etc/starling/")
+    edit = r"sed -i -E '/^port /d; s/^(standalone|sentinel)-port/\1-tls-port/; $r /etc/starling/tls.conf'"
+    for name in site.names:
+        site.shell(f"ssh {name} {shlex.quote(edit)} /etc/starling/7000.conf")
+    site.follow(*STOP_AND_START, 5)
+    flags = "--tls --cacert ca.crt --cert node.crt --key node.key"
+    (commands,) = manual.code_blocks(manual.steps(manual.section(*STOP_AND_START))[6], "sh")
+    site.shell(commands.replace("a:7000", f"a:7000 {flags}"))
+    return flags
 
 
 def replace_a_disk(site):
@@ -119,6 +145,18 @@ def rotate_the_password(site):
         assert "WRONGPASS" in site.call(name, "AUTH", old)[0]
 
 
+def change_the_schema(site):
+    """Replaces the index `products`, which may be an alias, with one that lacks a field, and adds that."""
+    (old,) = site.call("a", "FT._LIST")
+    new = f"products-{int(old.partition('-')[2] or 1) + 1}"
+    site.follow(SCHEMA, "Replace the index", old=old, new=new, schema=catalog.SCHEMA)
+    assert site.call("b", "FT._LIST") == [new]
+    assert site.call("b", "FT.SEARCH", "products", "@brand:{acme}", "LIMIT", "0", "0") == ["0"]
+    site.follow(SCHEMA, "Add a field")
+    assert {site.info(name)["search_indexes_building"] for name in site.names} == {"0"}
+    assert site.call("b", "FT.SEARCH", "products", "@brand:{acme}", "LIMIT", "0", "0") != ["0"]
+
+
 def back_up(site):
     site.shell("rm -rf backups")
     site.follow(*BACK_UP, 1)
@@ -131,6 +169,49 @@ def rehearse_a_restore(site):
     count = int(site.shell("redis-cli -p 8000 DBSIZE"))
     site.follow(*BACK_UP, 5)
     return count
+
+
+@contextmanager
+def archiving(site, flags=""):
+    """Sets an archive up in a folder, and afterwards checks and retires it. `flags` are those for TLS."""
+
+    def commands(title, number):
+        (text,) = manual.code_blocks(manual.steps(manual.section(ARCHIVE, title))[number], "sh")
+        return text.replace("a:7000", f"a:7000 {flags}").strip()
+
+    site.shell(f"{commands('Set it up', 1)}; rm -rf archive")
+    site.follow(ARCHIVE, "Set it up", 2, archive="archive")
+    site.shell(f"{commands('Set it up', 3)} &> archiver.log < /dev/null & archiver=$!")
+    site.shell(commands("Set it up", 4))
+    until("a restore point", lambda: "s old" in site.shell(f"starling status a:7000 {flags}"))
+    yield
+    site.follow(ARCHIVE, "Check it", *((2,) if flags else ()))
+    site.shell("kill $archiver")
+    until("the archiver to exit", lambda: not site.shell("cat /proc/$archiver/cmdline 2> /dev/null || true"))
+    assert "NOPERM" not in site.shell("cat archiver.log")
+    site.shell(commands("Retire it", 1))
+    assert "archive" not in site.shell(f"starling status a:7000 {flags}").lower()
+
+
+def undo_a_deploy(site):
+    keys = [f"cart:{number}" for number in range(1, 5)]
+    with archiving(site):
+        assert site.call("a", "MSET", keys[0], "apples", keys[1], "pears", keys[2], "plums") == ["OK"]
+        written = datetime.now(UTC)
+
+        def newest_point():
+            periods = json.loads(site.shell('starling archive list "$archive" --json'))["periods"]
+            return periods[-1]["to"]
+
+        until("a later point", lambda: site.write() and datetime.fromisoformat(newest_point()) > written)
+        before = newest_point()
+        assert site.call("a", "MSET", keys[0], "bad", keys[3], "new") == ["OK"]
+        assert site.call("a", "DEL", keys[1]) == ["1"]
+        assert site.write()
+        procedure = "procedures/undo-deploy.md", "Restore the damaged keys"
+        site.follow(*procedure, 2, 3, archive="archive", before=before)
+        site.follow(*procedure, 4, 5, typed="y")
+        assert site.call("b", "MGET", *keys) == ["apples", "pears", "plums", "new"]
 
 
 def restore_the_whole_cluster(site):

@@ -27,7 +27,7 @@ ETC = {
     "passwd": "starling:x:0:0::/:\n",
     "group": "starling:x:0:\n",
 }
-_DISK_BYTES = 16 << 20
+_DISK_BYTES = 128 << 20
 _VARYING = re.compile(r"\b[0-9a-f]{8,}\b|\b[a-lx](:7000| \d+%)|\d[\d.,:]*( ?([kMG]?B|bytes|ms|s)\b)?")
 """Node ids, addresses, counts, sizes and times differ between runs."""
 

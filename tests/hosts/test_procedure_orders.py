@@ -26,7 +26,14 @@ ROUTINE = (
     # The second rotation starts from a shared password, and the first from that of the files.
     procedures.rotate_the_password,
     procedures.rotate_the_password,
+    procedures.change_the_schema,
 )
+"""These are planned, so searches must go on. The other procedures stop the cluster, or repair an outage."""
+SILENCE_MAX_S = 3
+BUILD_CPU_S = 4
+"""In the background, that takes 10 to 15 s. But a waiting search drives a build at full speed, so with less
+work, a hand-over to a node without indexes would stay within SILENCE_MAX_S.
+"""
 
 
 def plan(site, application):
@@ -57,15 +64,22 @@ def test_all_procedures_in_any_order_lose_nothing(blank_site, seed):
     procedures.move_a_redis_cluster_in(site)  # Only an empty cluster can import.
     assert site.call("a", "SET", "greeting", "hello") == ["OK"]
     application = Application(site, choices)
+    searcher = application.searcher(BUILD_CPU_S)
+    print(f"=== The index took {searcher.build_s:.1f} s to build")
+    assert searcher.build_s > 2 * SILENCE_MAX_S
     steps = plan(site, application)
     choices.shuffle(steps)
     for procedure, load in steps:
         print(f"=== {procedure.__name__}")
         with application.writing():  # This queues jobs, for the procedures that stop the application too.
             assert site.write()
-        with load():
+        with load(), nullcontext() if load is nullcontext else searcher.searching():
             procedure(site)
+        if procedure in ROUTINE:
+            print(f"=== The longest time without a search result was {searcher.longest_silence_s():.2f} s")
+            assert searcher.longest_silence_s() <= SILENCE_MAX_S, procedure.__name__
         application.check()
+        searcher.check()
         status = site.shell(procedures.WAIT)
         assert "Code:" not in status, status
     with application.working():

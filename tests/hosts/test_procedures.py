@@ -1,5 +1,6 @@
 """Follows docs/production.md and docs/procedures/ on the config files in deploy/."""
 
+import json
 import random
 import re
 import shlex
@@ -33,6 +34,37 @@ def test_clients_that_find_the_primaries_connect(site):
     code = snippet("Cluster client" if site.is_sharded else "Sentinel client", sharded=site.is_sharded)
     code = code.replace("PASSWORD", site.shell("cat password").strip()) + "print(client.get('greeting'))"
     assert site.shell(f'"$SITE_PYTHON" -c {shlex.quote(code)}') == "b'hello'\n"
+
+
+@on("durable-3", "cache-6")
+def test_clients_that_verify_host_names_connect_with_tls(site):
+    flags = procedures.turn_on_tls(site)
+    options = "ssl=True, ssl_ca_certs='ca.crt', ssl_certfile='node.crt', ssl_keyfile='node.key'"
+    if not site.is_sharded:
+        options += f", sentinel_kwargs=dict({options})"
+    code = snippet("Cluster client" if site.is_sharded else "Sentinel client", sharded=site.is_sharded)
+    code = re.sub(r"(= (RedisCluster|Sentinel)\(.*)\)", rf"\1, {options})", code)
+    code = code.replace("PASSWORD", site.shell("cat password").strip())
+    code += "print([client.incr(key) for key in 'abc'], client.get('greeting'))"
+    assert site.shell(f'"$SITE_PYTHON" -c {shlex.quote(code)}') == "[1, 1, 1] b'hello'\n"
+    site.shell(f"starling backup a:7000 copy {flags}; starling restore a:7000 copy --replace --yes {flags}")
+
+
+@on("durable-3", "cache-6")
+def test_undo_a_bad_deploy(site):
+    with site.losing_nothing():
+        procedures.undo_a_deploy(site)
+
+
+@on("durable-3")
+def test_the_restricted_archiver_works_with_tls(site):
+    flags = procedures.turn_on_tls(site)
+    with procedures.archiving(site, flags):
+        cli = f"redis-cli -h a {flags}"
+        assert site.shell(f"{cli} DEL greeting") == "1\n"
+        period = json.loads(site.shell("starling archive list archive --json"))["periods"][0]
+        site.shell(f"starling restore a:7000 archive --at {period['from']} --match 'greet*' --yes {flags}")
+        assert site.shell(f"{cli} GET greeting") == "hello\n"
 
 
 @on("durable-3", "cache-6")
@@ -139,6 +171,17 @@ def test_replace_a_machine(site, state):
             site.destroy("c")
             site.wait_for_finding("node-failed")
         procedures.replace_a_machine(site)
+
+
+@on("durable-3", "cache-6")
+def test_change_the_schema_by_the_name_of_the_index_and_then_by_its_alias(site):
+    searcher = Application(site, random.Random(1)).searcher(build_cpu_s=0.1)
+    with searcher.searching():
+        procedures.change_the_schema(site)
+        procedures.change_the_schema(site)
+    searcher.check()
+    for request in re.findall(r"-h a (FT\..*)", (manual.DOCS / procedures.SCHEMA).read_text()):
+        assert site.call("a", "ACL", "DRYRUN", "app", *request.split(), port=7000) == ["OK"]
 
 
 @on("durable-3", "cache-6")

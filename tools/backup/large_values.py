@@ -77,7 +77,7 @@ def temporary_name(key: bytes) -> bytes:
 
 
 def needs_pieces(record: Record, weight: int) -> bool:
-    """Whether a value is written with several commands. A declared type has only RESTORE."""
+    """Whether a value is written with several commands. The tools send a declared type with RESTORE."""
     return weight > LARGE_BYTES and not isinstance(record, DeclaredValue)
 
 

@@ -1,4 +1,9 @@
-"""Exchanges Hello messages with the seeds, and decides from them whether to join or found a cluster."""
+"""Exchanges Hello messages with the seeds, and decides from them whether to join or found a cluster.
+
+The members with the lowest ids also contact seed addresses that have no live member, so that a wiped seed
+does not stay blank. While the cluster is down, every member does so, which lets the nodes find each other
+after all of them have changed their addresses.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,8 @@ take over, it asks every voter to check too. With confirmations from a majority,
 
 A rejecting firewall makes a live primary look down. That causes a needless failover, as a partition would.
 No safety rule depends on this evidence.
+
+The other shards keep serving for a moment while a FAIL primary has a live replica.
 """
 
 from __future__ import annotations

@@ -9,6 +9,9 @@ ours, and this voter rejects records of an epoch below ours.
 
 The primary learns of a vote against it from the replies to its proposals, and also from probe acks. It may
 have nothing to propose, and if votes against most primaries stayed in force, no record could be agreed again.
+
+A replaced primary may return after its successor has given all slots away and joined another shard. It learns
+that from the votes of its re-election, and joins that shard too.
 """
 
 from __future__ import annotations

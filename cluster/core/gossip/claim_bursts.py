@@ -3,6 +3,14 @@
 Only claims that drop slots are held back. One that gains a slot is not: if the target went down before the
 members had it, a successor of the source could inherit the slot, and the target would delete its keys. A new
 role or config epoch, as after a failover, ends the burst and is gossiped at once.
+
+A burst begins when more than BUSY_CLAIMS such changes follow each other, each within a second. The source
+then gossips its claim only once a second, or more often with cluster-write-acks or a short node timeout. It
+sends the claim before it answers CLUSTER NODES, so that `redis-cli --cluster check` finds the members in
+agreement. Above 64 members, a check may still reach some nodes before the claim does.
+
+The target's claim must reach all members, because they assign a drained source's remaining slots to the shard
+that it joins. The target records each slot before it replies, while other shards save twice a second.
 """
 
 from __future__ import annotations

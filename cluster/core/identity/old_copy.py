@@ -2,6 +2,13 @@
 
 The files cannot show their age, because nodes.conf is rolled back with them. But the members remember what a
 later process with this id has announced.
+
+A copy is old if a reply has a later incarnation, config epoch or in-sync record than its nodes.conf. With
+`appendfsync always`, probes also carry the position that the sender's AOF has reached, so the members can
+expose even a copy that was made during the node's last run.
+
+An old copy adopts the slots, config epoch and in-sync record that the node last had. It votes only in later
+epochs, because it has forgotten its votes.
 """
 
 from __future__ import annotations

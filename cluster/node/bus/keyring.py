@@ -5,6 +5,12 @@ because both nodes may connect at the same time and then send with different key
 
 Keys are filed by the peer's identity (envelope.py), because many peers can share a source address behind NAT
 or a proxy. Only those of an earlier release, which has no identity, are filed by address.
+
+A restarted node has lost its keys. It answers a datagram that it cannot decrypt with a shorter notice, and
+the sender repeats the message over TCP.
+
+If a different node answers at a member's address, it is sent only probes and rumors, which let it find the
+sender. All other messages are dropped, and counted in `cluster_stats_frames_misdirected`.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ slots.
 The command stays atomic, because no client, cron job or replication stream runs. Other bus messages, and all
 changes to data or clients, are deferred until it ends (CoreDriver.run_while_busy). To other nodes this looks
 like a network that delays some messages, which the protocol must tolerate anyway.
+
+No bus connection is accepted meanwhile. Where UDP is blocked, pings use the existing TCP links.
 """
 
 from __future__ import annotations

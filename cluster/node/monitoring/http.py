@@ -6,6 +6,8 @@
 
 Each connection carries one request and headers are ignored, so only the request line is parsed. There is no
 authentication, so request size, connection time and the number of connections are limited.
+
+prometheus-client's server would not do, because its threads would read the node's state while it changes.
 """
 
 from __future__ import annotations

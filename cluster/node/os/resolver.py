@@ -3,6 +3,9 @@
 getaddrinfo() cannot be cancelled. The event loop would run it in a small thread pool, where IP addresses and
 other names queue behind a hanging lookup, and which the process joins at exit. Here each name gets a daemon
 thread of its own, and IP addresses need none.
+
+Datagrams go to the last known address, without waiting for a new lookup. Only a name in `bind` blocks the
+node.
 """
 
 from __future__ import annotations

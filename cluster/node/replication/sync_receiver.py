@@ -10,6 +10,16 @@ which replace the old ones once it is complete and valid.
 
 Both ways load in time slices (see persistence/loading.py). If loading is slower than the network, reading
 from the link is paused.
+
+Once the node has received a whole snapshot and has no other data, it finishes the load even if the link
+breaks. A promotion or a change of primary takes effect after the load, and clients get LOADING meanwhile.
+Only a node that leaves its shard cancels the load.
+
+If the node is promoted after a failed load, it loads the snapshot again, or else its old AOF, and exits if it
+cannot. It continues without data only if the snapshot is corrupt and it has no AOF.
+
+With save points and no AOF, the sync ends when the received file is durable, and a diskless load is followed
+by a background save.
 """
 
 from __future__ import annotations

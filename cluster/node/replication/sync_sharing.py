@@ -1,4 +1,9 @@
-"""Decides how long a full sync waits for more replicas, and when one of them holds up the others."""
+"""Decides how long a full sync waits for more replicas, and when one of them holds up the others.
+
+A shared sync runs at the pace of its slowest replica. So the primary disconnects a replica that holds up
+another one. That replica's next sync is not shared, and is allowed to finish. Replicas that need different
+snapshot versions get separate syncs.
+"""
 
 from __future__ import annotations
 

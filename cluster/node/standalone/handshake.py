@@ -4,6 +4,9 @@ The primary believes the client addresses in a tunnel, so the relay must prove t
 draws a relay key and sends it only to members, over the bus. The relay sends RELAY_LINK, the
 primary answers with a nonce, and the relay returns the nonce's HMAC under the primary's key. A recorded
 handshake is therefore useless, and no other node that has taken over the address accepts it.
+
+The key changes with the TLS settings, the secret or a member's removal. A tunnel that was opened with an
+earlier key keeps its clients, but gets no new ones.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Only a node that serves as the primary accepts a tunnel, and it never relays what arrives in one. Nodes that
 disagree about the primary therefore cannot form a loop: their clients just wait.
+
+A request whose client has timed out during a stall must not run late. The relay checks for that at the end of
+each batch, just before it sends, because the batch's own fsync may be the stall.
 """
 
 from __future__ import annotations

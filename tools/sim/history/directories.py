@@ -3,6 +3,9 @@
 They strike a recovered cluster one at a time. A copy has forgotten later votes and acks, so no cluster could
 survive it together with arbitrary partitions and crashes. Here, all other nodes keep running while a copy may
 take over an id. Several nodes are killed only with `appendfsync always`, and all but one keep their files.
+
+Exactly one of all running processes must serve each slot, and no copy may replace a member that still
+answers.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A document is a register, and a query reads all of them. The name of an index or alias is a lock, which its
 creation acquires. The fields that FT.ALTER adds are a list.
+
+No reply may repeat a document. In the end, all nodes must have the same definitions, and their results must
+equal a scan of the keys.
 """
 
 from __future__ import annotations

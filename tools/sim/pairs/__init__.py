@@ -12,4 +12,16 @@ strikes one, some or all nodes, at once or up to 6 s apart:
 
 Meanwhile, replicas may reconnect, or a node may be killed. Clients read from every node, and write to every
 primary, ten times per node timeout.
+
+These rules must hold:
+
+- No acknowledged write is lost with write acks. Without them, none is lost unless a node or link was down.
+- No node answers nil for an existing key, or shows half of a script.
+- The cluster recovers within 60 s, and replicas equal their primaries.
+- The directive adds at most one node timeout to the total time in which a shard has no primary that answers
+  reads. The same holds for writes.
+
+Two kinds of data loss do not fail a seed. In the run without the directive, several nodes may exit, and lose
+data by that. In both runs, a shard with neither an AOF nor write acks may lose its data if all its nodes
+stop.
 """

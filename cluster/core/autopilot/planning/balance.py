@@ -23,6 +23,9 @@ moved recently.
   the target with newer data.
 - A cache reports no memory limit, and moves at most a quarter of its `maxmemory`, halved after each refusal.
   That prevents a full cache that cannot shrink, or evicts everything.
+
+To keep the number of slot ranges small, the planner prefers moves between shards whose ranges are adjacent,
+and the source gives up the slots next to the target's.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The commands without keys that go to several nodes, and how their replies are merged."""
+"""The commands without keys that go to several nodes, and how their replies are merged.
+
+A command for all nodes goes on without a node that does not answer a probe. One frozen replica would
+otherwise stall SCRIPT LOAD for the node timeout.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""WATCH and EXEC. The entry node queues a transaction and sends it whole, so that no part can run alone."""
+"""WATCH and EXEC. The entry node queues a transaction and sends it whole, so that no part can run alone.
+
+If a stream with a WATCH was lost, the transaction fails.
+"""
 
 from __future__ import annotations
 

@@ -30,6 +30,7 @@ def texts() -> list[str]:
     cluster = formed_cluster(2, primaries=1, appendonly="yes")
     cluster.ask("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
+    cluster.hosts[0].call("REPLCONF", "archive-point", "0")
     servers = [host.node.server for host in cluster.hosts]
     cluster.until(lambda: any(each.is_online for each in servers[0].primary_side.replicas), 10_000)
     servers.append(coordinator_of(stable_cluster(3)).node.server)
@@ -84,6 +85,7 @@ def test_the_documented_table_lists_exactly_the_exported_metrics() -> None:
 def test_the_dashboard_uses_only_exported_metrics() -> None:
     found = list(queries(DASHBOARD))
     assert len(found) > 30
+    assert any("redis_search_used_memory_indexes_bytes" in query for query in found)
     assert unknown(found) == set()
 
 
