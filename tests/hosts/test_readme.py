@@ -44,6 +44,13 @@ def test_the_commands_run_as_written(network, tmp_path):
     def run(line):
         if line.startswith("source"):
             earlier.append(line)
+        elif line.startswith("before="):
+            earlier.append("before=" + host.run(*shell(f"{line}; echo $before")))
+        elif line.endswith(" &"):
+            host.spawn(*shell(f"exec {line.removesuffix(' &')}"))
+            until("the first restore point", lambda: "Restore points begin at" in host.log)
+        elif line.startswith("kill $!"):
+            host.kill()
         elif line.startswith("starling dashboard"):
             host.spawn(*shell(f"exec {line}"))
             until("the dashboard", has_dashboard)
@@ -54,8 +61,8 @@ def test_the_commands_run_as_written(network, tmp_path):
             until("the failover", lambda: re.search(wanted, host.run(*shell(f"set +e\n{line}\ntrue"))))
         elif not line.startswith(RUN_BY_CI):
             printed = host.run(*shell(line))
-            expected = ([], ["OK"], line.partition("#")[2].split())
-            assert printed.split() in expected or not line.startswith("redis-cli"), line
+            expected = line.partition("#")[2].split() or ["OK"]
+            assert printed.split() == expected or not line.startswith("redis-cli"), line
 
     quick_start, (client, prompt, *replies), *tour = code_blocks()
     try:
