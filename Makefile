@@ -17,15 +17,18 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: up down compiled wheels peers parity failovers power-cuts lint docs sim model bench bench-workloads clean
 .PHONY: test test-all test-simulated test-processes test-pure-python test-portable test-containers test-sanitizers
-.PHONY: test-release check-compiled check-stages container-downloads sanitized test-arm
+.PHONY: test-release check-compiled check-stages container-downloads sanitized test-arm constraints help
 
-up: $(RUNNABLE)
+up: $(RUNNABLE) ## Start six nodes on ports 7000 to 7005 (the default)
 	$(BIN)/starling up --detach
 	@ls starling/compiled/*.json >/dev/null 2>&1 || \
 	echo "These nodes run the pure-Python build. For the faster compiled build, run make compiled and restart them."
 
-down: $(RUNNABLE)
+down: $(RUNNABLE) ## Stop them, and keep their data
 	$(BIN)/starling down
+
+help: ## List these targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-24s %s\n", $$1, $$2 }' Makefile
 
 # If ccache is installed, all checkouts share its cache and Cython's, so a new one compiles only what differs.
 # ccache needs this sloppiness for a precompiled header and for files that were just generated.
@@ -37,12 +40,12 @@ CACHED = $(if $(and $(STARLING_BUILD_CACHE),$(shell command -v ccache)), \
 CCACHE_SLOPPINESS := pch_defines,time_macros,include_file_mtime,include_file_ctime
 
 # Builds the compiled modules, which nodes use from their next start. Needs a C compiler and a few minutes.
-compiled: $(COMPILABLE)
+compiled: $(COMPILABLE) ## Build the fast, compiled modules; needs a C compiler
 	$(CACHED) $(BIN)/python setup.py --quiet build_ext --inplace
 
 # Builds a binary wheel in dist/ for each of these Python versions that is installed.
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
-wheels:
+wheels: ## Build wheels in dist/
 	for python in $(PYTHONS); do \
 	    ! $$python --version >/dev/null 2>&1 || \
 	    $$python -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist . || exit 1; \
@@ -67,14 +70,14 @@ PORTABLE := $(PURE_PYTHON) STARLING_E2E_TLS=1 STARLING_TEST_PORTABLE=1
 workers = $(if $(filter file,$(origin WORKERS)),$1,$(WORKERS))
 
 # The quick tests hardly wait, and each worker must first collect them all, so more workers would be slower.
-test: $(STAMP)
+test: $(STAMP) ## Run the quick tests, or all tests in TESTS=PATH
 	$(PYTEST) $(if $(TESTS),-n $(WORKERS) $(TESTS),-n $(call workers,2) -m "not slow" $(RECORD))
 
-test-all: $(STAMP)
+test-all: $(STAMP) ## Run every test outside tests/containers once
 	$(PYTEST) -n $(WORKERS) $(TESTS)
 
 # setup.py falls back to the pure-Python build on a compiler error, and so do nodes after an edit.
-check-compiled: $(STAMP)
+check-compiled: $(STAMP) ## Fail unless the compiled build is up to date
 	@$(BIN)/python -c 'import sys, starling; starling.IS_COMPILED or sys.exit("Run make compiled first.")'
 
 # These two stages share the tests for the compiled build. tests/stages.py adds the markers.
@@ -83,35 +86,35 @@ SIMULATED := $(addprefix tests/,cluster/core cluster/engine model propagation to
     $(addprefix tests/cluster/node/,autopilot bus core migration persistence replication shared standalone)
 
 # CI runs this stage at a low priority, so a test can take many times as long as usual.
-test-simulated: check-compiled
+test-simulated: check-compiled ## CI stage: slow tests of simulated clusters
 	$(STAGE) -n $(call workers,2) $(COMPILED_TESTS) --timeout 1800 $(SIMULATED)
 
-test-processes: check-compiled
+test-processes: check-compiled ## CI stage: other slow tests, most with real processes
 	$(STAGE) -n $(call workers,3) $(COMPILED_TESTS) $(addprefix --ignore=,$(SIMULATED))
 
-test-pure-python: $(STAMP)
+test-pure-python: $(STAMP) ## CI stage: slow tests that differ in the pure-Python build
 	$(PURE_PYTHON) $(STAGE) -n $(call workers,2) -m "slow and both_builds and not release" -k "not redis-server"
 
-test-portable: $(STAMP)
+test-portable: $(STAMP) ## CI stage: end-to-end tests over TLS, without Linux's own interfaces
 	$(PORTABLE) $(STAGE) -n $(call workers,2) -m "portable and not release" tests/e2e
 
 # Builds the image, runs docker-compose.yml on this machine's Docker engine or in a sandbox, and runs the Helm
 # chart on a Kubernetes in a sandbox. Both mostly wait, so they run side by side.
-test-containers: $(STAMP)
+test-containers: $(STAMP) ## CI stage: the image, Docker Compose and the Helm chart
 	$(STAGE) -n 2 $(if $(STARLING_KUBERNETES_ALL),,-m "not release") tests/containers
 
 # Downloads ahead of time what test-containers needs. That target tries again if this fails.
-container-downloads: $(STAMP)
+container-downloads: $(STAMP) ## Download what test-containers needs
 	-$(BIN)/python -m tests.containers.prefetch
 
-check-stages: $(STAMP)
+check-stages: $(STAMP) ## CI stage: fail if a test ran in no stage
 	$(BIN)/python -m pytest --check-records=build/stages -m "not release" tests tests/containers
 
 # Runs every test on both builds, and the end-to-end tests once more as test-portable does. A failed stage does not
 # stop the later ones. Together they take hours, so each is a target that can be repeated alone.
 RELEASE_STAGES := $(addprefix release-,compiled pure-python portable containers sanitizers lowest-versions)
 .PHONY: $(RELEASE_STAGES) check-release
-test-release: compiled peers
+test-release: compiled peers ## Run every test on both builds, which takes hours; needs root
 	rm -rf build/release
 	$(MAKE) --keep-going --jobs=1 $(RELEASE_STAGES) test-arm check-release
 
@@ -122,19 +125,19 @@ RELEASE = --timeout=1800 --record=build/release/$@.json
 LONG_BALANCING := STARLING_BALANCE_LOAD_S=90
 LONG_TESTS := STARLING_ALL_FAILOVERS=1 STARLING_APP_KILLS=1 STARLING_IMPORT_KEYS=1000000 $(LONG_BALANCING)
 
-release-compiled: check-compiled
+release-compiled: check-compiled ## Release stage: all tests on the compiled build
 	$(LONG_TESTS) $(PYTEST) -n $(WORKERS) $(RELEASE)
 
-release-pure-python:
+release-pure-python: ## Release stage: all tests on the pure-Python build
 	$(PURE_PYTHON) $(PYTEST) -n $(WORKERS) $(RELEASE)
 
-release-portable:
+release-portable: ## Release stage: all end-to-end tests as in test-portable
 	$(LONG_BALANCING) $(PORTABLE) $(PYTEST) -n 2 $(RELEASE) tests/e2e
 
-release-containers: check-compiled
+release-containers: check-compiled ## Release stage: all tests of containers, Kubernetes and systemd
 	STARLING_KUBERNETES_ALL=1 $(PYTEST) -n 2 $(RELEASE) tests/containers
 
-release-sanitizers: sanitized
+release-sanitizers: sanitized ## Release stage: as test-sanitizers
 	$(SANITIZED_PYTEST) $(RELEASE) $(SANITIZED_TESTS)
 
 # Installs the lowest declared version of each dependency into a separate environment, and runs the quick tests of
@@ -169,11 +172,11 @@ SANITIZED := STARLING_HOT_PATH=sanitized PYTHONMALLOC=malloc \
     LD_PRELOAD=$$($(CC) -print-file-name=libasan.so):libstdc++.so.6 \
     ASAN_OPTIONS=detect_leaks=0:allocator_may_return_null=1 UBSAN_OPTIONS=print_stacktrace=1
 SANITIZED_PYTEST := $(SANITIZED) $(PYTEST) -n $(WORKERS) --capture=sys
-sanitized: $(STAMP)
+sanitized: $(STAMP) ## Build the compiled modules with ASan and UBSan
 	STARLING_HOT_PATH=sanitized $(BIN)/python setup.py --quiet build_ext --inplace
 	$(SANITIZED) $(BIN)/python -c 'import starling; assert starling.IS_COMPILED'
 
-test-sanitizers: sanitized
+test-sanitizers: sanitized ## Test the data types, vectors and scripting with ASan and UBSan
 	$(SANITIZED_PYTEST) $(or $(TESTS),$(SANITIZED_TESTS))
 
 # Cross-compiles for ARM64, and runs the tests of encodings, data types and numbers under qemu-user. The second run
@@ -181,13 +184,13 @@ test-sanitizers: sanitized
 ARM64_PYTEST := $(BIN)/python -m tests.containers.arm64 -m pytest --timeout=1800
 ARM64_TESTS := -m "not slow" tests/protocol tests/cluster/store tests/cluster/scripting tests/cluster/search/vectors \
     $(addprefix tests/cluster/commands/,geo test_float_sums.py test_long_doubles.py test_tokens.py)
-test-arm: $(STAMP)
+test-arm: $(STAMP) ## Test the compiled modules on an emulated ARM64
 	$(ARM64_PYTEST) -n $(call workers,2) $(ARM64_TESTS)
 	QEMU_PAGESIZE=65536 $(ARM64_PYTEST) tests/cluster/node/os/test_slabs.py tests/parity/test_rdb_files.py
 
 # A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
 # The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.
-parity: $(STAMP)
+parity: $(STAMP) ## Compare many random requests with redis-server
 	STARLING_PARITY_COMMANDS=$${STARLING_PARITY_COMMANDS:-200000} \
 	STARLING_PARITY_RESTORES=$${STARLING_PARITY_RESTORES:-100000} \
 	STARLING_PARITY_USERS=$${STARLING_PARITY_USERS:-50000} \
@@ -196,38 +199,36 @@ parity: $(STAMP)
 	STARLING_PARITY_SEED=$${STARLING_PARITY_SEED:-$$(date +%s)000} \
 	$(BIN)/python -m pytest tests/parity -n $(WORKERS) --timeout 3600
 
-# Runs 50 failovers in a row on real processes.
-failovers: $(STAMP)
+failovers: $(STAMP) ## Run 50 failovers in a row on real processes
 	STARLING_FAILOVERS=$${STARLING_FAILOVERS:-50} $(BIN)/python -m pytest tests/tools/testing/test_failovers.py
 
 # Cuts the power of real nodes CUTS times on ext4, and as often on XFS. Needs root.
 CUTS ?= 200
-power-cuts: $(STAMP)
+power-cuts: $(STAMP) ## Cut the power of real nodes on ext4 and XFS; needs root
 	STARLING_POWER_CUTS=$(CUTS) STARLING_POWER_SEED=$${STARLING_POWER_SEED:-$$(date +%s)} \
 	$(BIN)/python -m pytest tests/power/test_cuts.py -n $(WORKERS) -k aimed -rA --show-capture=stdout
 
-lint: $(STAMP)
+lint: $(STAMP) ## Check style, types, layers and the .pxd files
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/python -m tests.lint.declarations
 	$(BIN)/mypy --strict
 	$(BIN)/lint-imports
 
-# Regenerates the reference pages from the declarations in the code.
-docs: $(STAMP)
+docs: $(STAMP) ## Regenerate the reference pages from the code
 	$(BIN)/python -m starling.tools.reference
 
-sim: $(STAMP)
+sim: $(STAMP) ## Search 2000 simulated runs for faults
 	$(BIN)/starling sim faults --seeds 2000 --workers $(WORKERS)
 
 # Checks the model of the failover rules, or only the configurations in MODELS. Needs spin and GCC, but no .venv.
-model:
+model: ## Check the model of the failover rules; needs spin
 	$(PYTHON) -m tests.model $(MODELS)
 
-bench: $(STAMP)
+bench: $(STAMP) ## Run the benchmark beside redis-server
 	$(BIN)/starling bench
 
-bench-workloads: $(STAMP)
+bench-workloads: $(STAMP) ## Benchmark every command beside Redis and Valkey
 	$(BIN)/starling bench --workloads
 
 # Pins the newest versions that pyproject.toml allows, for every platform and Python version.

@@ -1,6 +1,7 @@
 """Checks that the manual matches the code: generated pages, links, file names and example commands."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -121,3 +122,10 @@ def test_example_commands_use_existing_subcommands_options_and_make_targets(page
         assert {arg.split("=")[0] for arg in args if arg.startswith("--")} <= known | {"--help"}, line
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     assert set(re.findall(r"^\s*(?:\$ )?make ([a-z-]+)\b", code(page), re.MULTILINE)) <= targets
+
+
+def test_make_help_describes_every_target_and_up_stays_the_default():
+    targets = re.findall(r"^([a-z-]+):(?!=)", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    listed = subprocess.run(["make", "help"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    assert re.findall(r"^make ([a-z-]+) +\w", listed, re.MULTILINE) == targets
+    assert targets[0] == "up"
