@@ -14,7 +14,7 @@ cdef class EngineCron:
     cdef object _eviction, _unblocker, _scripts, _retry_postponed, _import_stage
     cdef tuple _refreshed_for
     cdef bint _is_busy, _has_expired
-    cdef long long _expired_keys, _shrink_ms, _refresh_ms
+    cdef long long _shrink_ms, _refresh_ms
     cdef dict __dict__
 
     @cython.locals(server=Server, replication=Replication, now_ms=cython.longlong)

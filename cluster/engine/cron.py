@@ -47,8 +47,6 @@ class EngineCron:
         self._loop, self._import_stage = server.statistics.loop, server.import_stage
         self._shrink_ms = self._refresh_ms = 0
         self._refreshed_for: tuple[object, ...] = ()
-        self._expired_keys = 0
-        """The number of keys that active expiry has deleted since the last tick."""
 
     def tick(self) -> None:
         """Runs the periodic tasks. While a script has yielded, it skips those that would change its data."""
@@ -120,15 +118,15 @@ class EngineCron:
 
     def _measure_stale_keys(self) -> None:
         """Measures which share of the keys with a TTL had expired at the last tick."""
-        server = self._server
-        if not (self._expired_keys or self._is_busy or server.statistics.expired_stale_share):
+        server, statistics = self._server, self._server.statistics
+        if not (statistics.tick_expired_keys or self._is_busy or statistics.expired_stale_share):
             return
-        deleted, self._expired_keys = self._expired_keys, 0
+        deleted, statistics.tick_expired_keys = statistics.tick_expired_keys, 0
         stale = deleted
         if self._is_busy and self._has_expired:
             stale += sum(map(server.ttl_samples.expired_keys, filter(Keyspace.has_expired, server.databases)))
         total = deleted + sum([len(each.expiry) for each in server.databases]) if stale else 1
-        server.statistics.add_stale_share(stale / total)
+        statistics.add_stale_share(stale / total)
 
     def _start_cycle(self) -> None:
         """Starts a cycle of eviction, active expiry and Lua garbage collection, unless one is running."""
@@ -176,5 +174,5 @@ class EngineCron:
 
     def _expire_batch(self) -> bool:
         """Deletes one batch of expired keys and hash fields. Returns whether more have expired."""
-        self._expired_keys += expire_batch(self._server, self._propagation, STEP_KEYS)
+        self._server.statistics.tick_expired_keys += expire_batch(self._server, self._propagation, STEP_KEYS)
         return has_expired(self._server)

@@ -58,6 +58,8 @@ class Statistics:
     validated_payloads: int = 0
     http_warning_minute: int = -1
     expired_fields: int = 0
+    tick_expired_keys: int = 0
+    """The keys that active expiry has deleted since the last cron tick, for the stale share."""
     expired_stale_share: float = 0.0
     expiry_time_caps: int = 0
     expiry_ns: int = 0
@@ -171,7 +173,7 @@ class Statistics:
         self.loop.reset()
         self.connections = self.error_count = self.unexpected_errors = self.validated_payloads = 0
         self.evicted_keys = self.evicted_clients = self.evicted_scripts = 0
-        self.expired_fields = self.expiry_time_caps = self.expiry_ns = 0
+        self.expired_fields = self.tick_expired_keys = self.expiry_time_caps = self.expiry_ns = 0
         self.expired_stale_share = 0.0
         self.memory_exceeded_ms = self.memory_exceeded_since_ms = 0
 

@@ -89,6 +89,14 @@ def test_a_backlog_of_expired_keys_shows_as_stale_keys_and_time_caps() -> None:
     assert min(int(caps), int(cpu_ms)) > 10
 
 
+def test_resetstat_forgets_keys_that_expired_since_the_last_tick(raw: RawClient) -> None:
+    raw.send(b"SET a b PX 1\r\n")
+    while info(raw, "expired_keys") == ["0"]:
+        pass
+    raw.send(b"CONFIG RESETSTAT\r\n", 300)
+    assert info(raw, "expired_stale_perc") == ["0.00"]
+
+
 def test_the_time_over_maxmemory_stops_when_the_limit_is_lifted(raw: RawClient) -> None:
     raw.send(b"SET a b\r\nCONFIG SET maxmemory 1\r\nSET a b\r\nSET a b\r\n", 1000)
     raw.send(b"CONFIG SET maxmemory 0\r\n", 5000)
