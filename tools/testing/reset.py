@@ -28,7 +28,6 @@ _CLEAR: Sequence[Sequence[Arg]] = (
     ("EVAL", _RESET_LUA, 0),
     ("SCRIPT", "FLUSH", "SYNC"),
     ("ACL", "LOG", "RESET"),
-    ("LATENCY", "RESET"),
     _RESET_STATE,
 )
 _READ: Sequence[Sequence[Arg]] = (

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from starling.cluster.commands.server.config import config_resetstat
+from starling.cluster.commands.server.slowlog_latency import latency_reset
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Faults
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.rdb.records import PLAIN_BYTES
-from starling.protocol.resp.types import Reply
+from starling.protocol.resp.types import OK, Reply
 
 
 def reset_state(ctx: Context, _args: Sequence[bytes]) -> Reply:
@@ -22,9 +23,16 @@ def reset_state(ctx: Context, _args: Sequence[bytes]) -> Reply:
     # Otherwise a snapshot must still record the deletions, or will subtract what it has saved.
     if not (server.options.save or server.host.info_fields("persistence")["rdb_bgsave_in_progress"]):
         server.dirty = 0
-    server.memory.peak_bytes = 0
-    statistics = server.statistics
+    # This command may itself be recorded as slow when it returns.
+    server.runner.after_request(lambda: _reset_statistics(ctx))
+    return OK
+
+
+def _reset_statistics(ctx: Context) -> None:
+    ctx.server.memory.peak_bytes = 0
+    statistics = ctx.server.statistics
     statistics.acl_denials.clear()
     statistics.slow.clear()
     statistics.slow_next_id = 0
-    return config_resetstat(ctx)
+    latency_reset(ctx)
+    config_resetstat(ctx)

@@ -73,9 +73,9 @@ LAST_OTHERS = [
 PROBES = [
     "INFO everything",
     "CONFIG GET * rdb-key-save-delay",
+    "SLOWLOG GET",
     "ACL LIST",
     "ACL LOG",
-    "SLOWLOG GET",
     "LATENCY LATEST",
     "FUNCTION LIST",
     "FT._LIST",
@@ -93,7 +93,7 @@ OF_THE_PROCESS = re.compile(
     rb"^(process_id|run_id|master_replid|tcp_port|listener0|rdb_last_save_time|uptime_\w+|lru_clock"
     rb"|server_time_usec|used_cpu\w+|used_memory(|_human|_(rss|peak|dataset|overhead|lua|vm)\w*)|\w*(alloc|rss|frag)\w+"
     rb"|mem_clients_normal|client_recent\w+|\w*eventloop\w+|instantaneous\w+|total_(net|reads|writes)\w+"
-    rb"|total_co\w+|(cmdstat|latency_percentiles_usec)_(ping|debug)):.*\n",
+    rb"|expire_cycle\w+|total_co\w+|(cmdstat|latency_percentiles_usec)_(ping|debug)):.*\n",
     re.MULTILINE,
 )
 """The INFO fields that differ between two new servers too, or count the kit's own last request."""
@@ -113,11 +113,13 @@ def process_id(server):
 
 def observe(server):
     with connect(server) as client:
-        info, settings, *others = client.pipeline([*map(words, PROBES)])
+        info, settings, slow, *others = client.pipeline([*map(words, PROBES)])
         settings = dict(zip(settings[::2], settings[1::2], strict=True))
         del settings[b"port"], settings[b"dir"]
         until("active expiry", lambda: client.call("DBSIZE") == 2, 30)
-    others = [getattr(each, "reply", each) for each in others]
+    # On a busy machine, the two probes before SLOWLOG GET can be slow themselves.
+    slow = [entry for entry in slow if b" ".join(entry[3]).decode(errors="replace") not in PROBES[:2]]
+    others = [slow, *(getattr(each, "reply", each) for each in others)]
     files = sorted(path.name for path in server.folder.iterdir())
     return OF_THE_PROCESS.sub(b"", info).splitlines(), settings, others, files, "leftover" in server.log()
 
@@ -213,6 +215,16 @@ def test_a_reset_keeps_the_options(options):
         server.reset()
         server.restart()
         assert not server.client().dbsize()
+
+
+def test_a_reset_leaves_none_of_its_own_commands_in_the_slow_log():
+    with Server(slowlog_log_slower_than=0) as server:
+        server.reset()
+        before = process_id(server)
+        server.reset()
+        with connect(server) as client:
+            assert client.call("SLOWLOG", "GET") == []
+        assert process_id(server) == before
 
 
 def test_files_and_keys_of_others_are_safe(tmp_path):
