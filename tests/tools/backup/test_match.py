@@ -91,9 +91,10 @@ def test_a_small_repair_fits_where_the_whole_values_do_not(create, change, tmp_p
     args = ("restore", at(target.port), tmp_path / "copy", "--yes", "--replace", "--match", "k:*")
     for (command, *rest), code in ((change, 0), (("DEL",), 1)):
         target.call("CONFIG", "SET", "maxmemory", 0)
-        target.call("SET", "other", bytes(40 << 20))
         for name in names:
             target.call(command, name, *rest)
+        # The pure-Python build caches used_memory, and a large write makes it notice what was freed.
+        target.call("SET", "other", bytes(40 << 20))
         target.call("CONFIG", "SET", "maxmemory", int(field(target, "memory", "used_memory")) + (2 << 20))
         assert ("Raise that first" in starling(*args, code=code)) == bool(code)
 
