@@ -42,6 +42,7 @@ from starling.tools.backup.remote import uploading
 from starling.tools.backup.shard_copy import ShardCopy
 from starling.tools.backup.temporary import TemporarySpaceError
 from starling.tools.output import out, say
+from starling.tools.up.signals import signals_deferred
 
 _POLL_S = 0.02
 _RETRY_PAUSE_S = 0.5
@@ -240,7 +241,8 @@ class Backup:
 
 def _poll(running: list[Future[None]]) -> bool:
     """Waits briefly, and returns whether any copy is still running. Raises the error of a failed one."""
-    done, pending = wait(running, _POLL_S, FIRST_EXCEPTION)
+    with signals_deferred():  # Ctrl-C could leave the futures locked, and their threads would hang.
+        done, pending = wait(running, _POLL_S, FIRST_EXCEPTION)
     for future in done:
         future.result()
     return bool(pending)

@@ -6,7 +6,7 @@ import secrets
 import subprocess
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -94,7 +94,8 @@ def _watch(server: RunningServer, writes: int, archiver: psutil.Process, folder:
     with ThreadPoolExecutor(1) as pool:
         writing, is_done = pool.submit(_write, server, writes), False
         while not is_done:
-            is_done = bool(wait([writing], _POLL_S).done)
+            time.sleep(_POLL_S)
+            is_done = writing.done()
             lag_s = max(lag_s, time.time() - _point_s(folder))
             memory = max(memory, archiver.memory_info().rss)
     _await_point(folder, server)

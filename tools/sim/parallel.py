@@ -6,7 +6,8 @@ import multiprocessing
 import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor, as_completed
+from concurrent.futures import Future, ProcessPoolExecutor
+from queue import SimpleQueue
 from typing import TypeVar
 
 from starling.tools.up.signals import signals_deferred
@@ -27,17 +28,20 @@ def run_jobs(
     # nor the parent's progress display.
     context = multiprocessing.get_context("spawn")
     others = set(multiprocessing.active_children())
+    # as_completed() locks all futures at once. Ctrl-C could leave them locked, and the pool would hang.
+    finished: SimpleQueue[Future[_Result]] = SimpleQueue()
     with ProcessPoolExecutor(count, mp_context=context, initializer=_exit_on_ctrl_c) as pool:
         try:
             with signals_deferred():
                 # The workers inherit the mask, which keeps Ctrl-C from interrupting their imports.
                 mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
                 try:
-                    waiting = [pool.submit(work, job) for job in jobs]
+                    for job in jobs:
+                        pool.submit(work, job).add_done_callback(finished.put)
                 finally:
                     signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-            for done in as_completed(waiting):
-                yield done.result()
+            for _ in jobs:
+                yield finished.get().result()
         except BaseException:
             # The pool would otherwise run all remaining jobs.
             for worker in set(multiprocessing.active_children()) - others:
