@@ -66,9 +66,10 @@ every 6 MB in use, up to this time. The writes of that time are a small share of
 LEDGER_WORK_NS = 1_000_000
 """How long one measurement may spend on large collections whose size in the ledger is out of date."""
 
-LEDGER_CHARGED_NS_MAX = 10_000_000
-"""The most ledger work that extends the cache time. A longer time usually means that the process was waiting
-for a CPU, which must not freeze `used_memory` for seconds.
+CHARGED_NS_MIN, CHARGED_NS_MAX = 25_000, 10_000_000
+"""The time spent on buffers and ledgers extends the cache time, but counts for at most CHARGED_NS_MIN more
+than twice the last one, and at most CHARGED_NS_MAX. A sudden rise usually means that the process waited for a
+CPU. That must not freeze `used_memory`, because no estimate covers growth such as an index build.
 """
 
 WRITE_BYTES = 160
@@ -133,7 +134,7 @@ class MemoryAccounting:
         self._waiting_bytes = waiting_bytes
         self._lua_bytes = lua_bytes
         self._buffer_bytes = buffer_bytes
-        self._excluded_bytes = self._recounts_paid_ns = 0
+        self._excluded_bytes = self._recounts_paid_ns = self._charged_ns = 0
         self._start = self._counted = host.allocated()
         if not self._start.has_large_bytes:
             for each in databases:
@@ -196,9 +197,6 @@ class MemoryAccounting:
         self._estimated_bytes = 0
         start_ns = self._clock.stopwatch_ns()
         self._excluded_bytes = self._waiting_bytes() + counted.handshake_bytes_max
-        if self.cached_until_ns:  # Thousands of slow clients take milliseconds to measure.
-            took_ns = min(self._clock.stopwatch_ns() - start_ns, LEDGER_CHARGED_NS_MAX)
-            self.cached_until_ns = max(self.cached_until_ns, start_ns + CACHE_TIME_FACTOR * took_ns)
         tables = sum([each.fixed_bytes() for each in self._databases])
         if counted.has_large_bytes:
             lua = self._lua_bytes() if counted.includes_native_libraries else 0
@@ -210,10 +208,13 @@ class MemoryAccounting:
             large = self._add_up_large_bytes() + tables
         large -= min(tables, UNCOUNTED_TABLES_BYTES_MAX)
         self._counted_bytes = counted.small_bytes - self._start.small_bytes + large
+        if self.cached_until_ns:  # Thousands of slow clients take milliseconds to measure.
+            took_ns = self._clock.stopwatch_ns() - start_ns
+            self._charged_ns = min(took_ns, CHARGED_NS_MIN + 2 * self._charged_ns, CHARGED_NS_MAX)
+            self.cached_until_ns += CACHE_TIME_FACTOR * self._charged_ns
 
     def _add_up_large_bytes(self) -> int:
-        """Returns the malloc'd bytes of the keys and buffers, and extends the cache time for the work."""
-        start_ns = self._clock.stopwatch_ns()
+        """Returns the malloc'd bytes of the keys and buffers."""
         total = self._buffer_bytes()
         for database in self._databases:
             size = database.ledger_bytes()
@@ -223,8 +224,6 @@ class MemoryAccounting:
                     pass
                 size = database.ledger_bytes()
             total += size
-        took_ns = self._clock.stopwatch_ns() - start_ns
-        self.cached_until_ns += CACHE_TIME_FACTOR * min(took_ns, LEDGER_CHARGED_NS_MAX)
         return total
 
     def limited_bytes(self) -> int:
