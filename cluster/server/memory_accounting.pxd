@@ -10,7 +10,7 @@ cdef class MemoryAccounting:
     cdef object _host, _databases, _waiting_bytes, _lua_bytes, _buffer_bytes, _start, _counted
     cdef Py_ssize_t _excluded_bytes, _estimated_bytes, _estimated_bytes_max, _counted_bytes
     cdef Clock _clock
-    cdef long long _recounts_paid_ns, _charged_ns
+    cdef long long _recounts_paid_ns, _charged_ns_max
     cdef readonly long long cached_until_ns
     cdef public Py_ssize_t peak_bytes, written_bytes
 

@@ -67,9 +67,9 @@ LEDGER_WORK_NS = 1_000_000
 """How long one measurement may spend on large collections whose size in the ledger is out of date."""
 
 CHARGED_NS_MIN, CHARGED_NS_MAX = 25_000, 10_000_000
-"""The time spent on buffers and ledgers extends the cache time, but counts for at most CHARGED_NS_MIN more
-than twice the last one, and at most CHARGED_NS_MAX. A sudden rise usually means that the process waited for a
-CPU. That must not freeze `used_memory`, because no estimate covers growth such as an index build.
+"""The time spent on buffers and ledgers extends the cache time, up to a limit between these two. The limit is
+twice the recent times, and halves in about ten cheap measurements. A sudden rise usually means that the
+process waited for a CPU. That must not freeze `used_memory`, since no estimate covers an index build.
 """
 
 WRITE_BYTES = 160
@@ -134,7 +134,8 @@ class MemoryAccounting:
         self._waiting_bytes = waiting_bytes
         self._lua_bytes = lua_bytes
         self._buffer_bytes = buffer_bytes
-        self._excluded_bytes = self._recounts_paid_ns = self._charged_ns = 0
+        self._excluded_bytes = self._recounts_paid_ns = 0
+        self._charged_ns_max = CHARGED_NS_MIN
         self._start = self._counted = host.allocated()
         if not self._start.has_large_bytes:
             for each in databases:
@@ -209,9 +210,10 @@ class MemoryAccounting:
         large -= min(tables, UNCOUNTED_TABLES_BYTES_MAX)
         self._counted_bytes = counted.small_bytes - self._start.small_bytes + large
         if self.cached_until_ns:  # Thousands of slow clients take milliseconds to measure.
-            took_ns = self._clock.stopwatch_ns() - start_ns
-            self._charged_ns = min(took_ns, CHARGED_NS_MIN + 2 * self._charged_ns, CHARGED_NS_MAX)
-            self.cached_until_ns += CACHE_TIME_FACTOR * self._charged_ns
+            took_ns = min(self._clock.stopwatch_ns() - start_ns, self._charged_ns_max)
+            self.cached_until_ns += CACHE_TIME_FACTOR * took_ns
+            limit_ns = max(CHARGED_NS_MIN, 2 * took_ns, self._charged_ns_max * 15 // 16)
+            self._charged_ns_max = min(limit_ns, CHARGED_NS_MAX)
 
     def _add_up_large_bytes(self) -> int:
         """Returns the malloc'd bytes of the keys and buffers."""

@@ -139,17 +139,18 @@ def test_the_tables_of_very_many_databases_count() -> None:
     assert measured.used_bytes() == 15_000_000 - UNCOUNTED_TABLES_BYTES_MAX
 
 
-def cache_times_ns(durations_ns, has_large_bytes=True):
-    """Returns how much longer each measurement is kept, if measuring the buffers takes these times."""
+def cache_times_ns(durations_ns, has_large_bytes):
+    """Returns how much longer each measurement is kept, if measuring buffers or ledgers takes these times."""
     process, now_ns, results = Process(), [0], []
 
-    def waiting_bytes():
+    def slow_bytes():
         now_ns[0] += durations_ns[len(results)]
         return 0
 
     process.measurement = Allocated(0, 0, has_large_bytes=has_large_bytes)
     clock = Clock(0, lambda: now_ns[0])
-    measured = MemoryAccounting(process, clock, [Keyspace(clock)], waiting_bytes)
+    callback = {"waiting_bytes" if has_large_bytes else "buffer_bytes": slow_bytes}
+    measured = MemoryAccounting(process, clock, [Keyspace(clock)], **callback)
     for _ in durations_ns:
         now_ns[0] += 10**9
         process.measurement = process.measurement._replace(cached_until_ns=now_ns[0])
@@ -160,12 +161,14 @@ def cache_times_ns(durations_ns, has_large_bytes=True):
 
 @pytest.mark.parametrize("has_large_bytes", [True, False])
 def test_a_stall_during_a_measurement_does_not_freeze_used_memory(has_large_bytes):
-    assert max(cache_times_ns([1000, 10**9, 1000, 10**7, 10**7], has_large_bytes)) < 2_000_000
+    assert max(cache_times_ns([1000, 10**9, 1000, 10**7, 10**7], has_large_bytes)) < 4_000_000
 
 
-def test_measurements_that_stay_slow_take_a_bounded_share_of_the_time():
-    assert cache_times_ns([5_000_000] * 10)[-1] == 100_000_000
-    assert cache_times_ns([10**9] * 20)[-1] == 200_000_000
+@pytest.mark.parametrize("has_large_bytes", [True, False])
+def test_measurements_that_are_often_slow_take_a_bounded_share_of_the_time(has_large_bytes):
+    assert cache_times_ns([5_000_000] * 10, has_large_bytes)[-1] == 100_000_000
+    assert cache_times_ns([1000, 1000, 1_000_000] * 10, has_large_bytes)[-1] == 20_000_000
+    assert cache_times_ns([10**9] * 20, has_large_bytes)[-1] == 200_000_000
 
 
 def test_buffers_do_not_let_the_estimate_grow() -> None:
