@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Iterable
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from ipaddress import ip_address
 
@@ -65,7 +65,7 @@ class Survey:
         for address in self._addresses if only is None else only:
             if address not in self._calls or self._calls[address].done():
                 calls[address] = self._calls[address] = self._pool.submit(self._read, address, lag_ms)
-        wait(calls.values(), _ANSWER_S)
+        deadline_s = time.monotonic() + _ANSWER_S
         states = {}
         if only is None:
             self.errors = {
@@ -73,7 +73,7 @@ class Survey:
             }
         for address, call in calls.items():
             try:
-                states[address] = call.result(0)
+                states[address] = call.result(max(0, deadline_s - time.monotonic()))
                 # Outside a cluster, nothing says whether a replica was promoted or only detached.
                 states[address].is_primary &= self._nodes.is_cluster or address == self._nodes.entry
                 self.errors.pop(address, None)
