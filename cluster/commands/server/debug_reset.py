@@ -23,7 +23,7 @@ def reset_state(ctx: Context, _args: Sequence[bytes]) -> Reply:
     # Otherwise a snapshot must still record the deletions, or will subtract what it has saved.
     if not (server.options.save or server.host.info_fields("persistence")["rdb_bgsave_in_progress"]):
         server.dirty = 0
-    # This command may itself be recorded as slow when it returns.
+    # Deferred, because this command may itself enter the slow log when it returns.
     server.runner.after_request(lambda: _reset_statistics(ctx))
     return OK
 

@@ -91,8 +91,7 @@ def test_a_backlog_of_expired_keys_shows_as_stale_keys_and_time_caps() -> None:
 
 def test_resetstat_forgets_keys_that_expired_since_the_last_tick(raw: RawClient) -> None:
     raw.send(b"SET a b PX 1\r\n")
-    while info(raw, "expired_keys") == ["0"]:
-        pass
+    assert any(info(raw, "expired_keys") == ["1"] for _ in range(1000))
     raw.send(b"CONFIG RESETSTAT\r\n", 300)
     assert info(raw, "expired_stale_perc") == ["0.00"]
 
