@@ -24,6 +24,7 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.tools.admin.client import Address, AdminError, ServerError, show
+from starling.tools.admin.common.interrupts import signals_deferred
 from starling.tools.admin.common.slots import ranges, show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
@@ -42,7 +43,6 @@ from starling.tools.backup.remote import uploading
 from starling.tools.backup.shard_copy import ShardCopy
 from starling.tools.backup.temporary import TemporarySpaceError
 from starling.tools.output import out, say
-from starling.tools.up.signals import signals_deferred
 
 _POLL_S = 0.02
 _RETRY_PAUSE_S = 0.5

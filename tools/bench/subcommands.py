@@ -14,6 +14,7 @@ from typing import Annotated
 import typer
 
 from starling.hot_path import IS_COMPILED
+from starling.tools.admin.common.interrupts import interrupted_once
 from starling.tools.bench import page, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.records import BENCHMARK, Record, record
@@ -26,7 +27,6 @@ from starling.tools.bench.workloads.run import default_plan, run_workloads, sect
 from starling.tools.bench.workloads.sections import WORKLOADS
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import say
-from starling.tools.up.signals import interrupted_once
 
 app = typer.Typer()
 

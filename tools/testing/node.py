@@ -14,6 +14,7 @@ from threading import Thread
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, Address, AdminError, Client
+from starling.tools.admin.common.interrupts import signals_deferred
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import closed_slots, fetch_view, unserved
@@ -21,7 +22,6 @@ from starling.tools.up.fork_server import Process
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NodeDir, start, wait_until_serving
-from starling.tools.up.signals import signals_deferred
 from starling.tools.up.unsharded import PlainPorts
 
 TIMEOUT_S = 30.0

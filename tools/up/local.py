@@ -15,6 +15,7 @@ from pathlib import Path
 from starling.tools.admin.access import checked_password, login_of, read_secret
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
+from starling.tools.admin.common.interrupts import signals_deferred
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
 from starling.tools.admin.members.form import form, own_view, view, wait_until_healthy
 from starling.tools.admin.members.saving import save_views
@@ -32,7 +33,6 @@ from starling.tools.up.options import is_loopback_only, shape_directives, shape_
 from starling.tools.up.ports import BUS_OFFSET, require_free
 from starling.tools.up.processes import NODE_COMMAND, start, stop, wait_until_serving
 from starling.tools.up.shared_state import shared_values
-from starling.tools.up.signals import signals_deferred
 from starling.tools.up.tls import TlsFiles, tls_files
 from starling.tools.up.unsharded import PlainPorts, port_names, reserve, shifted
 

@@ -20,11 +20,11 @@ from starling.cluster.spec.option_kinds import Lines
 from starling.cluster.spec.options import BY_NAME
 from starling.protocol.resp.inline import split_args
 from starling.tools.admin.client import AdminError, Client, LoadingError, ServerError, UnreachableError
+from starling.tools.admin.common.interrupts import signals_deferred
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.durable_files import make_folder
 from starling.tools.up.fork_server import CAN_FORK, ForkServer, Process
 from starling.tools.up.node_dir import NodeDir as NodeDir
-from starling.tools.up.signals import signals_deferred
 
 NODE_COMMAND: tuple[str, ...] = (sys.executable, "-m", "starling.tools.cli", "node")
 STOP_TIMEOUT_S = 20.0

@@ -19,6 +19,7 @@ from starling.tools.admin.access import PASSWORD, USER, advised_flags, login_of
 from starling.tools.admin.checks.advice import too_few_replicas
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import AdminError, config, show
+from starling.tools.admin.common.interrupts import interrupted_once
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import when_loaded
 from starling.tools.admin.members.form import view
@@ -42,7 +43,6 @@ from starling.tools.up.ports import LAST, first_free
 from starling.tools.up.processes import stop
 from starling.tools.up.resize import Resize, is_resize_wanted
 from starling.tools.up.resize_state import delete_resize_state, read_resize_state
-from starling.tools.up.signals import interrupted_once
 from starling.tools.up.unsharded import (
     REPLICAS_MIN,
     SETTLE_MS,

@@ -9,6 +9,8 @@ from threading import current_thread, main_thread
 
 from starling.tools.admin.common.waiting import WaitTimeoutError
 
+_ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
 
 @contextmanager
 def if_unfinished(advice: str) -> Iterator[None]:
@@ -58,3 +60,35 @@ def handled(numbers: Iterable[int], handler: Callable[[int], None], *, force: bo
 def sigterm_as_interrupt() -> AbstractContextManager[None]:
     """Makes SIGTERM clean up and report like Ctrl-C."""
     return handled([signal.SIGTERM], lambda number: signal.default_int_handler(number, None), force=True)
+
+
+@contextmanager
+def signals_deferred() -> Iterator[None]:
+    """Defers SIGINT, SIGTERM and SIGHUP until the block ends.
+
+    It installs temporary handlers instead of blocking the signals, because a new node would inherit the
+    signal mask.
+    """
+    received: list[int] = []
+    try:
+        with handled(_ENDING, received.append):
+            yield
+    finally:
+        for number in received:
+            signal.raise_signal(number)
+
+
+@contextmanager
+def interrupted_once(*, force: bool = False) -> Iterator[None]:
+    """Turns the first SIGINT, SIGTERM or SIGHUP into KeyboardInterrupt. Later ones are ignored, so that they
+    cannot interrupt the cleanup. `force` is as for handled().
+    """
+    received: list[int] = []
+
+    def interrupt(number: int) -> None:
+        received.append(number)
+        if len(received) == 1:
+            raise KeyboardInterrupt
+
+    with handled(_ENDING, interrupt, force=force):
+        yield
