@@ -32,6 +32,9 @@ def allocation_refusal(ctx: Context, held_bytes: int, added_bytes: int) -> str:
     if added_bytes > _UNCHECKED_BYTES and server.limits_memory():
         evictable = 0 if options.maxmemory_policy == "noeviction" else options.maxmemory // _EVICTED_SHARE
         is_too_large = size > options.maxmemory - evictable  # Eviction could take all keys, and this one.
-        if is_too_large or server.memory.limited_bytes() + added_bytes > options.maxmemory + evictable:
+        used_bytes_max = options.maxmemory + evictable - added_bytes
+        if server.memory.limited_bytes() > used_bytes_max:
+            server.memory.recount()  # Deletions show up only in a new measurement.
+        if is_too_large or server.memory.limited_bytes() > used_bytes_max:
             return f"OOM command not allowed when {added_bytes} more bytes exceed 'maxmemory'."
     return ""

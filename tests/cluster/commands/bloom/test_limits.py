@@ -58,6 +58,15 @@ def test_a_full_node_that_evicts_makes_room_for_a_filter(local, policy, fits):
     assert (local.call("BF.RESERVE", "k", "0.01", 500_000) == OK) == fits
 
 
+def test_a_filter_fits_in_memory_that_was_freed_since_the_last_measurement(local):
+    local.server.clock.__init__(local.now_ms, lambda: 0)
+    local.host.measure = lambda: Allocated(3_500_000, 0, cached_until_ns=1000)
+    local.call("CONFIG", "SET", "maxmemory", 4_000_000)
+    assert NO_MEMORY in local.call("BF.RESERVE", "k", "0.01", 1_000_000)
+    local.host.measure = lambda: Allocated(0, 0, cached_until_ns=1000)
+    assert local.call("BF.RESERVE", "k", "0.01", 1_000_000) == OK
+
+
 def test_a_filter_near_maxmemory_evicts_nothing(local):
     local.call("CONFIG", "SET", "maxmemory", 4_000_000, "maxmemory-policy", "allkeys-lru")
     assert NO_MEMORY in local.call("BF.RESERVE", "k", "0.01", 2_500_000)
