@@ -20,7 +20,6 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.position import Content, DataReport, Position, Relation, relation
 
 RETRY_MS = 5000
@@ -213,10 +212,10 @@ class DataProof:
 
     def _old_aof(self) -> SavedData | None:
         """Describes the AOF from before a full sync. It stays complete, because a replica's acks do not count
-        until it has a new one. Primaries of older releases count them, however.
+        until it has a new one.
         """
-        saved, primary = self._core.local_copy.saved_data, self._core.members.my_primary()
-        if primary is None or not primary.supports(Capability.AGREED_VOTERS):
+        saved = self._core.local_copy.saved_data
+        if self._core.members.my_primary() is None:
             return self._partial()
         if saved is not None and saved.coverage is Coverage.GROWING:
             return replace(saved, coverage=Coverage.FINAL, position=self._acks.last)

@@ -270,9 +270,7 @@ class EditTracker:
             if dates := dating.after_acl_load(written, stated.get(key), version_of(self._content, key)):
                 self._load(key, dates)
 
-    def follow(
-        self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None], *, keeps_parts: bool
-    ) -> None:
+    def follow(self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None]) -> None:
         """Outdates the parts of the configuration that a new version of the shared state replaces. `in_force`
         returns the node's values before that version.
         """
@@ -284,7 +282,7 @@ class EditTracker:
         # The `user default` line comes first, because the decision on requirepass depends on its new dates.
         for key in (key for key in keys if key in file.loaded or key in file.written):
             value = in_force(rival(key))
-            kept = outdating.survivors(self.state, content, key, value, node_id, keeps_parts=keeps_parts)
+            kept = outdating.survivors(self.state, content, key, value, node_id)
             for dates in (file.loaded.get(key, {}), file.written.get(key, {})):
                 if new := outdating.redated(dates, before, content, key, kept):
                     dates |= new

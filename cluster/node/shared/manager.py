@@ -51,7 +51,6 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import OK, Reply
 
 _RETRY_MS: Final = 1000
@@ -170,16 +169,9 @@ class SharedManager:
 
     # Applying
 
-    def _keeps_parts(self) -> bool:
-        """Whether this node may keep its own parts of a user if a shared change leaves them the same. It may
-        not beside release 1.0, which does not record whether a change has set a part to its old value on
-        purpose.
-        """
-        return not any(peer.lacks(Capability.PASSWORD_CHECK) for peer in self._core.members.others)
-
     def _update(self) -> None:
         shared, tracker = self._core.shared, self._precedence.tracker
-        tracker.follow(shared.content, self._core.me.node_id, self._current, keeps_parts=self._keeps_parts())
+        tracker.follow(shared.content, self._core.me.node_id, self._current)
         is_loaded = self._data_set.is_loaded
         is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
@@ -218,12 +210,11 @@ class SharedManager:
 
     def _apply(self, keys: list[Key], before: Content = EMPTY) -> None:
         revoked = set()
-        keeps_parts = self._keeps_parts()
         for key in keys:
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
-                old = before.get(*key).value if keeps_parts and key not in self._failures else None
+                old = before.get(*key).value if key not in self._failures else None
                 if value and old and (current := self._current(key)):
                     kept = untouched_parts(before, self._content, key, fingerprints(key, old))
                     value = with_parts_of(value, current, kept)

@@ -46,16 +46,14 @@ def changed_keys(before: Content, content: Content) -> list[Key]:
     ]
 
 
-def survivors(
-    own: OwnState, content: Content, key: Key, in_force: bytes | None, node_id: str, *, keeps_parts: bool
-) -> Survivors:
+def survivors(own: OwnState, content: Content, key: Key, in_force: bytes | None, node_id: str) -> Survivors:
     """`in_force` is the value that the node has before it applies `content`."""
     version, current = version_of(own.base, key), fingerprints(rival(key), in_force)
     old, new = shared_parts(own.base, key) or current, shared_parts(content, key)
     later = []
     if was_adopted_from(content, key, version, node_id):
         later = _written_after(own, key, new) + _applied_edits(own, key, old, current)
-    untouched = untouched_parts(own.base, content, rival(key), old) if keeps_parts else set()
+    untouched = untouched_parts(own.base, content, rival(key), old)
     untouched -= overridden(own, rival(key), current)
     if not version:
         # A first change also shares the edits that its author has loaded. They replace earlier ones.

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.replication.outages import obstacle, shut_down
 from tests.cluster.node.replication.shard import AOF, ASYNC, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
@@ -150,19 +149,6 @@ def test_a_shard_loses_power_during_a_slot_migration(victim, after_ms):
     shard.until(lambda: not any(host.node.core.slot_map.migrations for host in shard.alive()), 10_000)
     shard.write()
     assert shard.ask("LRANGE", KEY, "0", "-1") == shard.written
-
-
-def test_an_old_aof_proves_nothing_beside_a_primary_that_counts_unsaved_acks():
-    shard = Unsharded(**DURABLE)
-    shard.write()
-    for host in shard.replicas:
-        host.node.core.members.my_primary().capabilities &= ~Capability.AGREED_VOTERS
-        host.disk.rewrite_ms, host.node.server.replica_side.link.wants_full_sync = 1000, True
-        host.call("CLIENT", "KILL", "TYPE", "master")
-    shard.run(300)
-    cut_power(shard)
-    start_all(shard.replicas)
-    assert_waits_for_the_primary(shard)
 
 
 def aof_of(host):

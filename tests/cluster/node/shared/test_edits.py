@@ -7,7 +7,6 @@ import pytest
 from starling.cluster.core.data import shared_content
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.server.shared.entries import user_value
-from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.cluster.node.shared.detached import also_on_a_cluster
@@ -611,18 +610,6 @@ def test_a_transaction_that_waits_for_another_change_applies_its_rules_once(conf
     cluster.until(lambda: cluster.owner().node.cluster.shared._submitter.queue, 1000)
     replies = second.pipeline(["MULTI"], *(["ACL", "SETUSER", "u", rule] for rule in (">C", "<A")), ["EXEC"])
     assert (replies[-1], cluster.valid("u")) == ([b"OK", b"OK"], ["C"] * 3)
-
-
-@pytest.mark.parametrize("is_saved", [False, True])
-def test_no_local_part_outlasts_a_shared_change_while_a_member_runs_1_0(configured, is_saved):
-    cluster = configured(acl=[])
-    cluster.do("ACL SETUSER u on >A")
-    cluster.do("ACL SETUSER u >B", cluster.replica)
-    if is_saved:
-        cluster.do("ACL SAVE", cluster.replica)
-    cluster.replica.core.peers[cluster.owner().node_id].capabilities &= ~Capability.PASSWORD_CHECK
-    cluster.do("ACL SETUSER u +get")
-    assert cluster.valid("u") == ["A"] * 3
 
 
 @pytest.mark.parametrize("lines", [[], ["user job on >A +@all"]])
