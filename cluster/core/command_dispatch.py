@@ -11,7 +11,7 @@ from starling.cluster.core.components import Components
 from starling.cluster.core.data.autopilot_io import AutopilotCommand
 from starling.cluster.core.data.migration_commands import MigrationCommand
 from starling.cluster.core.data.shared_io import SharedCommand
-from starling.cluster.core.failover import missed_writes
+from starling.cluster.core.failover.elections import missed_writes
 from starling.cluster.core.migration.atomic import admission
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts

@@ -25,7 +25,7 @@ from starling.cluster.core.components import Components
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.data.slot_marks import SlotMark
 from starling.cluster.core.effects import Address, ClusterEvent, Effect
-from starling.cluster.core.failover.obstacles import Obstacle, data_obstacle
+from starling.cluster.core.failover.elections.obstacles import Obstacle, data_obstacle
 from starling.cluster.core.membership.probe import stall_ms
 from starling.cluster.core.message_dispatch import MessageDispatch
 from starling.cluster.core.peers import Peer, make_node_id

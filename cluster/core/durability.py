@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import field, replace
 
 from starling.cluster.core.data.saved_data import SavedData
-from starling.cluster.core.failover.ranking import strict_rank
+from starling.cluster.core.failover.elections.ranking import strict_rank
 from starling.cluster.core.state.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared

@@ -54,7 +54,7 @@ class Peer:
       An older release has the defaults.
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
-      (failover/epoch_grants.py).
+      (failover/write_acks/epoch_grants.py).
     - `demoted_ms`: when this node saw it change from a primary to a replica.
     - `returned_ms`: when this node last saw it raise its incarnation, as it does after a restart.
     - `missed_ms`: how long its primary ran while it was FAIL. It is 0 again once it reaches `missed_offset`.

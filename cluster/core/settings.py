@@ -148,5 +148,5 @@ class Settings:
 
 
 def replica_lease_ms(node_timeout_ms: int) -> int:
-    """Returns how long a replica's probe ack lets its primary serve reads (failover/read_lease.py)."""
+    """Returns how long a replica's probe ack lets its primary serve reads (read_lease.py)."""
     return min(REPLICA_LEASE_MAX_MS, node_timeout_ms // 2)

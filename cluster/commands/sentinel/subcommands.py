@@ -7,7 +7,7 @@ from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.sentinel.clients import require_permission
 from starling.cluster.commands.sentinel.table import sentinel_command
 from starling.cluster.core.admin_commands import PlannedFailover
-from starling.cluster.core.failover.manual import TIMEOUT_MS
+from starling.cluster.core.failover.handover.manual import TIMEOUT_MS
 from starling.cluster.server.context import Context
 from starling.cluster.server.sentinel.view import Instance, View
 from starling.cluster.spec.command import SENTINEL_COMMANDS, container

@@ -18,7 +18,7 @@ from starling.cluster.core.autopilot.snapshot import Member
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.data.autopilot_io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
 from starling.cluster.core.data.saved_autopilot import SavedAutopilot
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus

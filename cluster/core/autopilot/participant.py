@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
-from starling.cluster.core.failover.in_sync import InSyncSets
-from starling.cluster.core.failover.manual import ManualFailover
-from starling.cluster.core.failover.manual_status import ManualFailoverStatus
-from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
+from starling.cluster.core.failover.handover.manual import ManualFailover
+from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
+from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.state import parts

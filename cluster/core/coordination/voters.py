@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from starling.cluster.core.data.view_hash import digest
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
 from starling.protocol.gossip.capabilities import Capability
@@ -18,13 +18,13 @@ class Witnesses:
     """The voters are the primaries that own slots, as in a failover. That set changes in two ways:
 
     - A replica replaces a voter. It inherits the voter's state through the failover votes, and the old voter
-      stops counting, by the rules in failover/sync_records.py.
+      stops counting, by the rules in failover/write_acks/sync_records.py.
     - A step adds or removes one voter. Majorities of the old and the new set then overlap. An answer counts
       only between nodes that see the same set, so a majority knows of each change before the next one starts.
 
-    With cluster-write-acks, the record moves with the list of voters instead (failover/voter_agreement.py).
+    With cluster-write-acks, the record moves with the list of voters instead (voter_agreement.py).
     The list of an unsharded cluster changes without a step, but waits for the record in the same way
-    (failover/voter_changes.py).
+    (failover/voter_lists/voter_changes.py).
     """
 
     _members: parts.Members

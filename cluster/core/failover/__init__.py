@@ -1,3 +1,1 @@
-"""Failover: elections, CLUSTER FAILOVER, epoch grants, and the rules that restrict promotion to replicas
-with every acknowledged write (cluster-write-acks).
-"""
+"""Failover. Each of handover/, elections/, voter_lists/ and write_acks/ builds on those after it."""

@@ -17,9 +17,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from starling.cluster.core.effects import DataDoubted
-from starling.cluster.core.failover.in_sync import InSyncSets
-from starling.cluster.core.failover.sync_records import SyncRecords, recency
-from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
+from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords, recency
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts

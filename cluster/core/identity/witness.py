@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from starling.cluster.core.effects import Address
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability

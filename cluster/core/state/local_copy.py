@@ -43,7 +43,7 @@ class LocalCopy:
         self.saved_position = Position()
         """How far the files are known to reach, while `saved_data` calls them complete."""
         self.has_missed_writes = False
-        """This replica could not sync while its primary wrote (failover/missed_writes.py)."""
+        """This replica could not sync while its primary wrote (failover/elections/missed_writes.py)."""
         self._loaded_ms: int | None = None
         self._status_ms = self._fresh_ms = self._owed_ms = env.now_ms
         self._owed_offset = 0
@@ -53,7 +53,7 @@ class LocalCopy:
         self.served_id = ""
         """This primary's replication id when it last proposed such a set."""
         self.is_comparing_data = False
-        """This primary has restarted, and a replica may have newer data (failover/restart.py)."""
+        """This primary has restarted, and a replica may have newer data (failover/handover/restart.py)."""
 
     def restore(self, saved: SavedData | None, last_in_sync: tuple[str, ...], served_id: str) -> None:
         self.saved_data, self.last_in_sync, self.served_id = saved, last_in_sync, served_id
@@ -62,7 +62,7 @@ class LocalCopy:
 
     @property
     def restored_ms(self) -> int | None:
-        """When this replica loaded its shard's data, until it has caught up (failover/restored.py)."""
+        """When this replica loaded its shard's data, until it has caught up (restored.py)."""
         return self._loaded_ms if self.data.state in (DataState.RESTORED, DataState.PROVEN) else None
 
     @property

@@ -1,8 +1,8 @@
 """Who votes. Failure reports, elections, in-sync records and the autopilot all need a majority of the voters.
 
 In a sharded cluster the voters are the primaries that own slots. With cluster-write-acks they vote by a list,
-which failover/voter_agreement.py keeps up to date. An unsharded cluster has only one primary, so its members
-vote, by the list of failover/voter_changes.py.
+which failover/voter_lists/ keeps up to date. An unsharded cluster has only one primary, so its members
+vote, by the list of voter_changes.py.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """What binds this node as a voter: the in-sync records that it has stored, and the votes that fence them.
 
-failover/sync_records.py decides what to store, and how soon each change must be on disk.
+failover/write_acks/sync_records.py decides what to store, and how soon each change must be on disk.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from starling.cluster.core.failover.manual import TIMEOUT_MS
+from starling.cluster.core.failover.handover.manual import TIMEOUT_MS
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost

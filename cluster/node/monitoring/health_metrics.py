@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from starling.cluster.core.failover.obstacles import Obstacle
+from starling.cluster.core.failover.elections.obstacles import Obstacle
 from starling.cluster.node.monitoring.autopilot_metrics import Values
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.server.server import Server

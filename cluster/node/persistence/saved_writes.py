@@ -1,4 +1,4 @@
-"""Reports a primary's saved writes while a replica does not get them (core/failover/missed_writes.py)."""
+"""Reports a primary's saved writes while a replica does not get them (see missed_writes.py)."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from starling.cluster.core.failover.step_down import PROBATION_MAX_MS
+from starling.cluster.core.failover.handover.step_down import PROBATION_MAX_MS
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.health import NodeHealth

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from functools import partial
 
-from starling.cluster.core.failover.step_down import PROBATION_MAX_MS
+from starling.cluster.core.failover.handover.step_down import PROBATION_MAX_MS
 from starling.cluster.core.membership.members import FORGET_BAN_MS
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot

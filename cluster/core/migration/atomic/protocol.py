@@ -28,9 +28,9 @@ from starling.cluster.core.data.migration_records import (
     slots_of,
 )
 from starling.cluster.core.effects import MigrationsChanged, ServingChanged
-from starling.cluster.core.failover.epoch_grants import EpochGrants
-from starling.cluster.core.failover.manual_status import ManualFailoverStatus
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
+from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic import admission
 from starling.cluster.core.migration.atomic.outdated import OutdatedKeys
 from starling.cluster.core.migration.atomic.source import Source

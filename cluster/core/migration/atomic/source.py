@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import ENDED, HANDED_OVER, UNRECORDED, Phase
-from starling.cluster.core.failover.manual_status import ManualFailoverStatus
+from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts

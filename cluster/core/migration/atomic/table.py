@@ -19,7 +19,7 @@ from starling.cluster.core.data.migration_records import (
     slots_text,
 )
 from starling.cluster.core.effects import ClusterEvent, EventKind, MigrationEnded
-from starling.cluster.core.failover.epoch_grants import EpochGrants
+from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts

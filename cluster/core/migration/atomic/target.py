@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import Phase
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots

@@ -16,7 +16,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.effects import ServingChanged
-from starling.cluster.core.failover.epoch_grants import EpochGrants
+from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts

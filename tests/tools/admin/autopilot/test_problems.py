@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.failover.voter_agreement import VoterAgreement
+from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
 from starling.tools.admin.client import Client
 from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT

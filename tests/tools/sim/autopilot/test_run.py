@@ -8,7 +8,7 @@ from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.coordination.voters import Witnesses
 from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.discovery.seeds import Seeds
-from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
 from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from starling.cluster.core.components import Components
-from starling.cluster.core.failover.candidate import Candidate
-from starling.cluster.core.failover.voter import Voter
+from starling.cluster.core.failover.elections.candidate import Candidate
+from starling.cluster.core.failover.elections.voter import Voter
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.nodes_format import SavedView

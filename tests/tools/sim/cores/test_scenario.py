@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.core.failover.candidate import Candidate
+from starling.cluster.core.failover.elections.candidate import Candidate
 from starling.tools.sim.cores import scenario
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.invariants import InvariantBroken

@@ -8,8 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
-from starling.cluster.core.failover.read_lease import ReadLease
-from starling.cluster.core.failover.voter_agreement import VoterAgreement
+from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
+from starling.cluster.core.failover.write_acks.read_lease import ReadLease
 from starling.cluster.engine import write_acks
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.server import ServerNode

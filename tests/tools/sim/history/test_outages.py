@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from starling.cluster.core.failover.step_down import StepDown
+from starling.cluster.core.failover.handover.step_down import StepDown
 from starling.protocol.gossip.health import NodeHealth
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import OUTAGES

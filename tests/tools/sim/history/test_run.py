@@ -11,8 +11,8 @@ from functools import partial
 
 import pytest
 
-from starling.cluster.core.failover import eligibility, obstacles
-from starling.cluster.core.failover.restart import Restart
+from starling.cluster.core.failover.elections import eligibility, obstacles
+from starling.cluster.core.failover.handover.restart import Restart
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.core.state.promises import Promises

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from starling.cluster.core.failover.disk_check import DiskCheck
+from starling.cluster.core.failover.handover.disk_check import DiskCheck
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.tools.sim.pairs import history
 from starling.tools.sim.pairs.plan import SCRIPTS, Spell, draw_plan

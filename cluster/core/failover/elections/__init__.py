@@ -1,0 +1,1 @@
+"""Elections: when a replica may replace its primary, and how it gets the votes."""

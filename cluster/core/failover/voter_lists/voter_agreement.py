@@ -1,0 +1,331 @@
+"""Keeps the list of a sharded cluster's voters equal to the slot owners, for cluster-write-acks.
+
+If votes moved with slots and roles, two nodes with different views could count majorities that have no voter
+in common. So there is one rule: **a vote moves only when a majority of the voters hands it over.**
+
+- The voters are a numbered list of nodes. Each answer of a voter states the list's version, and counts only
+  on a node that has the same. Any two majorities of one list overlap.
+- The voters of one list choose the next by single-decree Paxos, so that it is unique. No node leads all
+  shards, so any may propose, and the next list may differ by any number of nodes.
+- A voter that accepts a proposal stops voting, and replies with all that it knows (voter_state.py). Once a
+  majority has, the old list can decide nothing more, and the replies include all that it has decided.
+- A list is passed on only together with that state: records, fences, slot claims, epochs, read leases and the
+  autopilot's record. If the proposer dies, a voter that has accepted completes the change.
+- A majority of a new list must answer before it is proposed, because an old view could list dead nodes.
+- An election's winner waits up to 300 ms to be listed. The failover would otherwise look complete while one
+  more failure still cost the majority.
+
+An empty list means that the slot owners vote as such, which is all that older releases know.
+
+See docs/internals/write-acks.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field, replace
+
+from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS
+from starling.cluster.core.state import parts
+from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
+from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
+
+REPEAT_MAX_MS = 800
+DELAY_MS = 20
+"""The minimum delay before a node proposes a list that adds or removes itself. It lets all the claims of one
+slot move arrive first.
+"""
+_SERIES = 1 << 32
+
+
+@dataclass(slots=True)
+class _Round:
+    """One attempt to have a list accepted. `proposed` is None until a majority has promised the ballot."""
+
+    ballot: int
+    ends_ms: int
+    repeat_ms: int = REPEAT_MS
+    proposed: VoterList | None = None
+    promised: dict[str, VoterList | None] = field(default_factory=dict)
+    accepted: dict[str, VoterState] = field(default_factory=dict)
+
+
+@dataclass(eq=False, repr=False)
+class VoterAgreement:
+    """Proposes, accepts and spreads lists of voters. It calls `voters_changed` when it has adopted one."""
+
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _management: parts.Management
+    _states: VoterStates
+    _voters_changed: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
+        self._round: _Round | None = None
+        self._due_ms: int | None = None
+        self._is_overridden = False
+        self._promised_to = self._replaced_id = ""
+        self._highest_ballot = self._refusals = self._next_comparison_ms = 0
+
+    # Adopting and spreading a list
+
+    def counts(self, source: Peer, version: int) -> bool:
+        """Returns whether an answer that states this version counts. If not, the newer list is exchanged."""
+        if not version and source.lacks(Capability.AGREED_VOTERS):
+            self._suspend(f"node {source.node_id} runs an older release")
+        elif version != self._voters.stated_version and self._env.now_ms >= self._next_comparison_ms:
+            self._next_comparison_ms = self._env.now_ms + DELAY_MS
+            self._compare(source)
+        return self._voters.counts(version)
+
+    def _compare(self, peer: Peer) -> None:
+        outbox = self._outbox
+        if peer.supports(Capability.AGREED_VOTERS):
+            outbox.answer(peer, VoterProposal(*outbox.header(), self._voters.sharded_list.agreed.version))
+
+    def note_override(self) -> None:
+        """Records that the operator has given this node slots or a config epoch without a vote."""
+        self._is_overridden = True
+
+    def _suspend(self, reason: str) -> None:
+        """Gives up the list without agreement. The slot owners vote until they have agreed on a new one."""
+        if self._voters.stated_version:
+            self._outbox.trace("warning", f"Giving up the list of voters: {reason}")
+            self._adopt(VoterList(0, self._new_series(), ()))
+            self._spread()
+
+    def _new_series(self) -> int:
+        """Returns the version for a list that does not follow from an agreed one.
+
+        The version is random, so that two such lists differ. It also grows with the epoch, so that it exceeds
+        that of any earlier list, even one that this node has forgotten in a downgrade.
+        """
+        last = max(self._voters.sharded_list.agreed.version // _SERIES, min(self._epochs.current, 1 << 28))
+        return (last + 1) * _SERIES + self._env.rng.randrange(_SERIES // 2)
+
+    def reset(self) -> None:
+        """Forgets the list, because this node has left its cluster."""
+        if self._voters.sharded_list != SavedVoterList():
+            self._adopt(NO_LIST)
+
+    def _adopt(self, voters: VoterList) -> None:
+        self._voters.adopt_sharded(voters)
+        self._epochs.voters_changed()
+        self._round = self._due_ms = None
+        self._highest_ballot = self._refusals = 0
+        if voters.ids:
+            text = f"The voters are now {', '.join(voters.ids)}"
+            self._outbox.emit(ClusterEvent("verbose", text, "voters", voters=voters.ids))
+        self._voters_changed()
+
+    def _spread(self) -> None:
+        message = self._states.own()
+        for peer in self._members.others:
+            if peer.supports(Capability.AGREED_VOTERS) and not peer.fail_holds():
+                self._outbox.send(peer, message)
+
+    def receive_state(self, source: Peer, message: VoterState) -> None:
+        round_ = self._round
+        self._states.merge_view(source, message)
+        version = self._voters.sharded_list.agreed.version
+        if message.voters.version > version and self._is_credible(message.voters):
+            self._states.merge_promises(message)
+            self._adopt(message.voters)
+        elif (
+            round_
+            and round_.proposed
+            and (message.voters.version, message.accepted_ballot) == (version, round_.ballot)
+        ):
+            round_.accepted[source.node_id] = message
+            if self._is_quorum(round_.accepted):
+                for each in round_.accepted.values():
+                    self._states.merge_promises(each)
+                self._adopt(round_.proposed)
+                self._spread()
+
+    def _is_credible(self, voters: VoterList) -> bool:
+        """Keeps a bogus message from exhausting the versions, or from leaving the cluster without voters."""
+        version = self._voters.sharded_list.agreed.version
+        if self._settings.unsharded or not version < voters.version <= max(
+            VERSION_MAX // 2, version + 2 * _SERIES
+        ):
+            return False
+        return not voters.ids or any(each in self._members.peers for each in voters.ids)
+
+    # The acceptor
+
+    def receive_proposal(self, source: Peer, message: VoterProposal) -> None:
+        saved = self._voters.sharded_list
+        if message.version > saved.agreed.version:
+            self._compare(source)
+        elif message.version < saved.agreed.version:
+            self._outbox.answer(source, self._states.own())
+        elif not 0 < message.ballot <= max(COUNTER_MAX, saved.ballot + EPOCH_STEP_MAX):
+            return
+        elif message.proposed is None or message.ballot < saved.ballot:
+            if message.ballot > saved.ballot:
+                self._promise(source, message.ballot)
+                saved = self._voters.sharded_list
+            is_granted = (message.ballot, source.node_id) == (saved.ballot, self._promised_to)
+            header = *self._outbox.header(), message.version
+            self._outbox.answer(source, VoterPromise(*header, saved.ballot, is_granted, saved.accepted))
+        elif self._is_credible(message.proposed):
+            if saved.accepted != message.proposed:
+                self._promise(source, message.ballot, message.proposed)
+            self._outbox.answer(source, self._states.own(message.ballot))
+
+    def _promise(self, proposer: Peer, ballot: int, accepted: VoterList | None = None) -> None:
+        self._voters.promise(ballot, accepted)
+        self._promised_to = proposer.node_id
+        if proposer is not self._me:
+            self._back_off()
+
+    # The proposer
+
+    def ask_for_vote_of(self, primary_id: str) -> None:
+        """Proposes to list this replica as a voter, in place of the primary that it was elected to replace.
+        An id of "" cancels that.
+        """
+        if primary_id != self._replaced_id:
+            self._replaced_id, self._due_ms = primary_id, None
+
+    def _wanted(self) -> tuple[str, ...]:
+        if self._replaced_id:
+            return tuple(sorted({self._me.node_id, *self._members.primary_ids} - {self._replaced_id}))
+        # Unassigned slots suggest that our view lacks an owner.
+        is_partial = not self._members.primary_ids or (
+            self._slot_map.uncovered and self._settings.require_full_coverage
+        )
+        return self._voters.sharded_list.agreed.ids if is_partial else self._members.primary_ids
+
+    def _must_propose(self) -> bool:
+        saved = self._voters.sharded_list
+        if saved.accepted is not None:
+            return True
+        if saved.agreed.ids:
+            is_concerned = bool(self._me.owned or self._replaced_id or self._voters.include_me)
+        else:
+            is_concerned = bool(self._settings.write_acks and self._members.others) and not (
+                self._settings.unsharded or self._management.is_founding
+            )
+        return is_concerned and self._wanted() != saved.agreed.ids
+
+    def _delay_ms(self) -> int:
+        """Staggers the proposers. The node whose own vote is to move goes first."""
+        if self._replaced_id:
+            return 0
+        if self._voters.include_me != bool(self._me.owned):
+            return self._env.rng.randint(DELAY_MS, 2 * DELAY_MS)
+        rank = self._members.primary_index(self._me.node_id)
+        if rank is None:
+            rank = len(self._members.primary_ids)
+        return (rank + 2 * bool(self._voters.stated_version)) * (REPEAT_MS + self._outbox.disk_allowance_ms)
+
+    def _back_off(self) -> None:
+        """Leaves another proposer time to finish, and more after each collision."""
+        self._refusals += self._round is not None
+        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._outbox.disk_allowance_ms
+        self._round = None
+        self._due_ms = self._env.now_ms + self._delay_ms() + self._env.rng.randint(wait_ms // 2, wait_ms)
+
+    def deadline_ms(self) -> int | None:
+        if not self._must_propose():
+            return None if self._due_ms is None else self._env.now_ms
+        return self._due_ms or self._env.now_ms
+
+    def tick(self) -> None:
+        now_ms = self._env.now_ms
+        if self._voters.stated_version:
+            self._check_overrides()
+        self._voters.await_list(is_due=False)
+        if not self._must_propose():
+            self._round = self._due_ms = None
+            return
+        if not self._voters.stated_version:
+            if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in self._members.others):
+                self._round, self._due_ms = None, now_ms + REPEAT_MS + self._delay_ms()
+                return
+            self._voters.await_list(is_due=True)
+        self._due_ms = self._due_ms or now_ms + self._delay_ms()
+        if now_ms < self._due_ms:
+            return
+        if self._round is None or now_ms >= self._round.ends_ms:
+            ballot = max(self._voters.sharded_list.ballot, self._highest_ballot) + 1
+            self._round = _Round(ballot, now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms)
+            self._promise(self._me, ballot)
+        self._send(self._round)
+
+    def _check_overrides(self) -> None:
+        """Gives up a list that has no majority without voters that the operator has replaced or forgotten."""
+        voters = self._voters
+        if voters.can_reach_majority():
+            self._is_overridden &= voters.ids != self._members.primary_ids
+        elif 2 * len(self._members.failing_primaries) < len(self._members.primary_ids):
+            lost = {*voters.failing_ids}.difference(self._members.primary_ids, self._management.removed)
+            if any(self._is_overridden or each not in self._members.peers for each in lost):
+                self._suspend("too many of them were replaced or forgotten by user request")
+
+    def _send(self, round_: _Round) -> None:
+        self._due_ms = self._env.now_ms + round_.repeat_ms
+        round_.repeat_ms = min(2 * round_.repeat_ms, REPEAT_MAX_MS)
+        if round_.proposed is None:
+            ids = {*self._voters.ids, *self._wanted()} - round_.promised.keys()
+        else:
+            ids = {*self._voters.ids} - round_.accepted.keys()
+        header = *self._outbox.header(), self._voters.sharded_list.agreed.version
+        # Always ask ourselves too. Our answer triggers a recount, and fewer answers may be needed by now.
+        for peer in map(self._members.peers.get, sorted({*ids, self._me.node_id})):
+            if peer is not None and peer.supports(Capability.AGREED_VOTERS):
+                self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
+
+    def receive_promise(self, source: Peer, message: VoterPromise) -> None:
+        now_ms = self._env.now_ms
+        round_ = self._round
+        if (
+            round_ is None
+            or message.version != self._voters.sharded_list.agreed.version
+            or message.ballot < round_.ballot
+        ):
+            return
+        if message.ballot > round_.ballot:
+            self._highest_ballot = min(message.ballot, max(COUNTER_MAX, round_.ballot + EPOCH_STEP_MAX // 2))
+            self._back_off()
+        elif not message.is_granted and round_.proposed is None:
+            # Another proposer has picked the same ballot, and neither may get a majority.
+            round_.ends_ms = self._due_ms = now_ms + self._env.rng.randint(
+                DELAY_MS, REPEAT_MS + 2 * self._outbox.disk_allowance_ms
+            )
+        elif round_.proposed is None:
+            round_.promised[source.node_id] = message.accepted
+            if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
+                round_.proposed, round_.repeat_ms = replace(chosen, ballot=round_.ballot), REPEAT_MS
+                round_.ends_ms = now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
+                self._send(round_)
+
+    def _choose(self, round_: _Round) -> VoterList | None:
+        """Returns the list to propose, or None while too few of its members have answered for a majority."""
+        if accepted := [each for each in round_.promised.values() if each is not None]:
+            return max(accepted, key=lambda each: each.ballot)  # It may have been chosen already.
+        wanted, agreed = self._wanted(), self._voters.sharded_list.agreed
+        if 2 * len(round_.promised.keys() & wanted) <= len(wanted):
+            return None
+        return VoterList(0, agreed.version + 1 if agreed.ids else self._new_series(), wanted)
+
+    def _is_quorum(self, ids: Collection[str]) -> bool:
+        """Returns whether these nodes are enough to choose a list. That takes a majority. The first list also
+        needs every slot owner that is not FAIL, because they may disagree on who the voters are.
+        """
+        voters = self._voters
+        if not (voters.keep_their_votes or all(peer.node_id in ids or peer.failed for peer in voters.peers)):
+            return False
+        return sum(each in voters for each in ids) >= voters.quorum
