@@ -1,6 +1,7 @@
 """Tests for `starling check --data` and `--repair` on real processes."""
 
 import os
+import re
 import subprocess
 import time
 from contextlib import ExitStack, closing, contextmanager
@@ -15,7 +16,6 @@ from tests.e2e.cluster import REDIS_CLI, RunningCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.mixed_load import MixedLoad
 from tests.support.process import CLI
-from tests.support.releases import FIRST_COMPATIBLE, FIRST_SELF_MANAGING, node_command
 from tests.support.waiting import repeating, until
 
 KEYS = int(os.environ.get("STARLING_CHECKED_KEYS", "10000"))
@@ -68,9 +68,9 @@ def sending(port, *request):
 def serve(launch):
     """Starts a plain server, as a replica `of` another one if given."""
 
-    def run(*args, of=None, kind="starling", release=None):
+    def run(*args, of=None, kind="starling"):
         replicaof = ("--replicaof", HOST, str(of.port)) if of else ()
-        server = launch(kind, *args, *replicaof, command=release and node_command(release))
+        server = launch(kind, *args, *replicaof)
         if of:
             server.wait_for("replication", "master_link_status", "up")
         return server
@@ -150,18 +150,17 @@ def test_replicas_that_cannot_be_compared_are_reported_and_unharmed(serve):
     primary = serve()
     assert "nothing was compared" in check(primary.port, code=1)
     serve(of=primary)
-    others = serve(of=primary, kind="redis-server"), serve(of=primary, release=FIRST_COMPATIBLE)
+    other = serve(of=primary, kind="redis-server")
     unlinked = serve("--replicaof", HOST, str(primary.port), "--masterauth", "wrong")
     output = check(unlinked.port, "--timeout", "2", code=1)
-    assert (output.count("[OK]"), output.count("could not be compared")) == (1, 3)
+    assert (output.count("[OK]"), output.count("could not be compared")) == (1, 2)
     assert f"{unlinked.port}: its link to the primary is down" in output
     primary.ok("SET", "k", "v")
-    assert primary.do("WAIT", 3, 30_000) == b":3\r\n"
-    for other in others:
-        assert f"{other.port} runs an older release, or is not Starling" in output
-        assert other.do("GET", "k") == b"$1\r\nv\r\n"
-        assert "Connection with master lost" not in other.log
-        assert other.info("stats", "unexpected_error_replies") == "0"
+    assert primary.do("WAIT", 2, 30_000) == b":2\r\n"
+    assert re.search(f"{other.port} .*is not Starling", output)
+    assert other.do("GET", "k") == b"$1\r\nv\r\n"
+    assert "Connection with master lost" not in other.log
+    assert other.info("stats", "unexpected_error_replies") == "0"
 
 
 @pytest.mark.portable
@@ -188,25 +187,6 @@ def test_a_repair_stops_when_the_primary_dies(serve):
     assert "the repair has stopped" in finish(process, 1)
     assert [each.do("GET", "k") for each in replicas] == [b"$1\r\n1\r\n"] * 2
     assert sum("Full resync requested" in each.log for each in replicas) == 1
-
-
-def test_the_upgrade_steps_keep_the_writes_that_an_old_primary_left_out(serve):
-    primary = serve("--appendonly", "yes", release=FIRST_SELF_MANAGING)
-    replica = serve(of=primary)
-    primary.do("EVAL_RO", "return 1", 0)
-    primary.ok("SET", "lost", 1)
-    primary.ok("SET", "kept", 1)
-    until("the second write", lambda: replica.do("EXISTS", "kept") == b":1\r\n")
-    assert replica.do("EXISTS", "lost") == b":0\r\n"
-    output = check(primary.port, "--repair", code=1)
-    assert "Resynced" in output
-    assert "[OK]" not in output
-    assert replica.do("EXISTS", "lost") == b":1\r\n"
-    primary.kill()
-    primary.command = replica.command
-    primary.start()
-    assert primary.do("EXISTS", "lost") == b":1\r\n"
-    check(replica.port)
 
 
 def test_an_unsharded_cluster_through_its_standalone_port_with_tls_and_a_user(tmp_path):

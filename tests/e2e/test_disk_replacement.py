@@ -28,7 +28,7 @@ SHAPES = {
     "unsharded": lambda folder: UnshardedCluster(folder, **{"cluster-node-timeout": "2000"}),
     "sharded": lambda folder: SeededCluster(folder, 6, tls=False, **{"cluster-write-acks": "0"}),
     "write-acks-and-spare": lambda folder: SeededCluster(folder, 7, tls=False),
-    "upgrade": lambda folder: UnshardedCluster(folder, command=releases.node_command(releases.LATEST)),
+    "upgrade": lambda folder: UnshardedCluster(folder, command=releases.node_command()),
 }
 
 

@@ -1,4 +1,4 @@
-"""Tests cluster-fast-failover on real processes: what counts as a crash, and clusters with older nodes."""
+"""Tests cluster-fast-failover on real processes: what counts as a crash, and nodes without it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,9 @@ from starling.tools.admin.members.form import cluster_info, own_view
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import BUS_OFFSET, free_port
-from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e import scenarios
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import TAGS, Shard
-from tests.support import releases
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -198,30 +196,27 @@ def test_a_crash_loop_causes_one_election(cluster):
 
 
 class MixedNodes(LocalCluster):
-    """Starts the nodes at `old_ports` with `old_command`, and the others with cluster-fast-failover."""
+    """Starts all nodes with cluster-fast-failover, except those at `slow_ports`."""
 
     def start(self, node_dir, options=None):
-        is_old = node_dir.port in self.old_ports
-        self._command = self.old_command if is_old else NODE_COMMAND
-        super().start(node_dir, {} if is_old else {"cluster-fast-failover": "yes"})
+        super().start(node_dir, {} if node_dir.port in self.slow_ports else {"cluster-fast-failover": "yes"})
 
 
 class MixedCluster(RunningCluster):
-    def __init__(self, folder, old_command, old_indexes):
+    def __init__(self, folder, slow_indexes):
         options = {"cluster-node-timeout": "2000", "cluster-write-acks": "1", "repl-diskless-sync-delay": "0"}
         self.local = MixedNodes(folder, Layout(free_port(6), 3, 1, options | {"save": ""}))
-        self.local.old_command, self.local.old_ports = old_command, {self.port + it for it in old_indexes}
+        self.local.slow_ports = {self.port + it for it in slow_indexes}
         self.local.up()
 
 
-OLD_INDEXES = {"one-old": [0], "one-new": range(1, 6)}
+SLOW_INDEXES = {"one-without": [0], "one-with": range(1, 6)}
 
 
 @pytest.mark.parametrize(
-    "mix", OLD_INDEXES if os.environ.get("STARLING_ALL_FAILOVERS") == "1" else ["one-old"]
+    "mix", SLOW_INDEXES if os.environ.get("STARLING_ALL_FAILOVERS") == "1" else ["one-without"]
 )
-def test_a_cluster_with_older_nodes_fails_over_and_loses_nothing(tmp_path, mix):
+def test_a_cluster_in_which_only_some_nodes_have_the_directive_loses_nothing(tmp_path, mix):
     """The odd node is first the killed primary, then its successor, and then a voter."""
-    command = releases.node_command(releases.FIRST_SELF_MANAGING)
-    with MixedCluster(tmp_path, command, OLD_INDEXES[mix]) as cluster:
+    with MixedCluster(tmp_path, SLOW_INDEXES[mix]) as cluster:
         assert scenarios.kill_under_writers(cluster, (0, 0, 16383), 50)[0].lost == []

@@ -8,12 +8,11 @@ import pytest
 
 from starling.tools.admin.client import Client
 from starling.tools.cli import main
-from starling.tools.up.local import HOST, NODE_COMMAND
+from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.passwords import OLD, OPTIONS, accepted, guide_section, writer
 from tests.e2e.unsharded import UnshardedCluster
-from tests.support.releases import FIRST_SHARING, node_command
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -32,18 +31,17 @@ def logs(cluster):
     return [cluster.log(port) for port in cluster.running_ports()]
 
 
-@pytest.mark.parametrize("is_old", [False, True], ids=["this release", "1.0"])
-def test_a_node_without_the_password_gets_and_changes_nothing(cluster, start, is_old):
+def test_a_node_without_the_password_gets_and_changes_nothing(cluster, start):
     primary = cluster.client(cluster.wait_for_roles()[0])
     primary.call("CLUSTER", "SHARED", "CONFIG", "SET", "requirepass", OLD)
     primary.call("SET", "key", "value")
-    port, command = free_port(), node_command(FIRST_SHARING) if is_old else NODE_COMMAND
+    port = free_port()
     seeds = primary.call("CONFIG", "GET", "cluster-seeds")[1].decode()
     flags = (
         f"--port {port} --bind {HOST} --cluster-enabled yes --cluster-unsharded yes --cluster-seeds {seeds}"
     )
     with ExitStack() as stack:
-        stack.callback(start(*flags.split(), command=command).kill)
+        stack.callback(start(*flags.split()).kill)
         outcome = f"Refusing the node at {HOST}:{port + 10000}|has joined at {HOST}:{port}"
         until("a decision", lambda: re.search(outcome, "".join(logs(cluster))), TIMEOUT_S, pause_s=0.1)
         assert len(primary.text("CLUSTER", "NODES").splitlines()) == 3

@@ -8,7 +8,6 @@ import redis
 
 from starling.protocol.search_definitions import Definitions, encode
 from starling.testing import Cluster
-from tests.support import releases
 from tests.support.documents import MODULE, launch_with_json
 from tests.support.search_indexes import FILL, assert_filled, definition
 from tests.support.server_process import REDIS_7_0, STARLING
@@ -105,44 +104,6 @@ def test_the_stream_between_redis_and_starling(launch, kinds):
     replica.catch_up(primary)
     assert replica.run("FT._LIST") == b"*0\r\n" and replica.run("DBSIZE") == b":0\r\n"
     assert "Failed to apply" not in replica.log
-
-
-@pytest.mark.release
-def test_an_old_replica_never_gets_an_index(launch):
-    node, old = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LAST_WITHOUT_JSON))
-    old.replicate(node)
-    assert b"SEARCH writes are refused" in node.do(*FILL[1].split())
-    old.run("CONFIG SET masteruser nobody masterauth wrong", "CLIENT KILL TYPE master")
-    node.wait_for("replication", "connected_slaves", "0")
-    node.run(*FILL)
-    old.ok("CONFIG", "SET", "masteruser", "", "masterauth", "")
-    old.wait_for_log("Can't SYNC: there are search indexes")
-    node.run("FT.DROPINDEX i")
-    old.catch_up(node)
-    assert "Failed to apply" not in old.log
-    old.reset()
-    node.wait_for("replication", "connected_slaves", "0")
-    node.run(*FILL)
-    node.save()
-    old.load(node)
-    assert old.run("DBSIZE") == b":2\r\n"
-
-
-def test_a_replica_of_release_1_3_gets_only_the_indexes_that_it_can_keep(launch):
-    node, old = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LATEST))
-    lean = "FT.CREATE lean NOOFFSETS SCHEMA t TEXT"
-    node.run(*FILL, "FT.CREATE named SCHEMA nofreqs TEXT")
-    old.replicate(node)
-    assert b"INDEX_OPTIONS writes are refused" in node.do(*lean.split())
-    old.run("CONFIG SET masteruser nobody masterauth wrong", "CLIENT KILL TYPE master")
-    node.wait_for("replication", "connected_slaves", "0")
-    node.run(lean)
-    old.ok("CONFIG", "SET", "masteruser", "", "masterauth", "")
-    old.wait_for_log("Can't SYNC: there are search indexes")
-    node.run("FT.DROPINDEX lean")
-    old.catch_up(node)
-    assert_filled(old)
-    assert "Failed to apply" not in old.log
 
 
 def test_an_unsharded_cluster_treats_a_query_like_any_read(tmp_path):

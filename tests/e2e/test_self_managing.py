@@ -9,12 +9,10 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.members.form import view
-from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
 from tests.e2e.managed import OPTIONS, ManagedView, SeededCluster, directives, phase
 from tests.e2e.subcommands import INTERVAL_S, run
-from tests.support import releases
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
@@ -86,15 +84,13 @@ class HandMadeCluster(ManagedView, RunningCluster):
     """A cluster that admin commands have formed."""
 
 
-def test_a_hand_made_cluster_is_adopted_during_a_rolling_upgrade(tmp_path, by_tls):
-    old_command = releases.node_command(releases.FIRST_COMPATIBLE)
+def test_a_hand_made_cluster_is_adopted_during_a_rolling_restart(tmp_path, by_tls):
     options = {**OPTIONS, "appendonly": "yes", "shutdown-on-sigterm": "failover"}
-    with HandMadeCluster(tmp_path / "cluster", tls=by_tls, command=old_command, **options) as cluster:
+    with HandMadeCluster(tmp_path / "cluster", tls=by_tls, **options) as cluster:
         members, slots = view(cluster.client(cluster.port)), slots_by_shard(cluster)
         added = [f"{name} {value}" for name, value in directives(cluster.port).items()]
-        cluster.local._command = NODE_COMMAND
         with Appender(cluster, INTERVAL_S) as writer:
-            with phase("upgrade and adopt", writer):
+            with phase("restart and adopt", writer):
                 for member in sorted(members, key=lambda one: one.is_primary):
                     port = member.address[1]
                     assert not cluster.status().revision, "adopted before all nodes have the directives"

@@ -1,12 +1,9 @@
-"""Suggestion dictionaries with real clients and older releases."""
+"""Suggestion dictionaries with real clients."""
 
 import pytest
 from redis import Redis
 
 from starling.testing import Cluster
-from starling.tools.up.processes import NODE_COMMAND
-from tests.support import releases
-from tests.support.server_process import STARLING
 
 pytestmark = pytest.mark.e2e
 
@@ -39,21 +36,3 @@ def test_redis_py_on_a_cluster(shape):
                 use(client)
             with cluster.cluster_client(protocol=protocol) as client:
                 use(client)
-
-
-def test_dictionaries_never_reach_a_replica_of_release_1_3(launch):
-    primary, replica = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LATEST))
-    payload = primary.run("FT.SUGADD a word 1", "DUMP a").partition(b"\r\n")[2][:-2]
-    replica.ok("REPLICAOF", "127.0.0.1", primary.port)
-    replica.wait_for_log("Can't SYNC: there are SUGGESTIONS keys")
-    primary.run("DEL a")
-    replica.catch_up(primary)
-    for reply in primary.do("FT.SUGADD", "a", "word", 1), primary.do("RESTORE", "a", 0, payload):
-        assert b"SUGGESTIONS writes are refused" in reply
-    replica.kill()
-    replica.command = NODE_COMMAND
-    replica.start()
-    replica.replicate(primary)
-    primary.run("FT.SUGADD a word 1")
-    replica.catch_up(primary)
-    assert replica.do("FT.SUGLEN", "a") == b":1\r\n"

@@ -1,4 +1,4 @@
-"""Tests rolling upgrades from release 0.2 and later ones, as docs/upgrading.md describes them."""
+"""Tests rolling upgrades from the latest release, as docs/upgrading.md describes them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,6 @@ from starling.tools.admin.client import info
 from starling.tools.up.local import HOST
 from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
-from tests.support import releases
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -25,7 +24,7 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture
 def cluster(request, tmp_path, by_tls):
-    with MixedCluster(tmp_path, releases.FIRST_COMPATIBLE, tls=by_tls, **request.param) as running:
+    with MixedCluster(tmp_path, tls=by_tls, **request.param) as running:
         yield running
 
 
@@ -65,14 +64,10 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", releases.SELF_MANAGING, ids=lambda commit: commit[:8])
-@pytest.mark.ci_cases(1)
-def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upgrade(
-    tmp_path, by_tls, release
-):
+def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upgrade(tmp_path, by_tls):
     """With one replica, a shard refuses writes while either node restarts. Errors are therefore allowed."""
     options = {"nodes": 7, "cluster-write-acks": "1", "cluster-secret": "a-secret-of-16-characters"}
-    with MixedSeededCluster(tmp_path / "cluster", release, tls=by_tls, **options) as cluster:
+    with MixedSeededCluster(tmp_path / "cluster", tls=by_tls, **options) as cluster:
         founded = cluster.wait_for_shape(3, spares=1)
         # The autopilot would otherwise change the roles that the first steps rely on.
         cluster.starling("pause", cluster.address)
@@ -84,7 +79,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             writer.wait_for_writes()
             cluster.replace(promoted, upgrade=True)
             cluster.replace(new_replica, upgrade=True)
-            cluster.check_change_beside_old_nodes(release)
+            cluster.check_change_beside_old_nodes()
             # Old voters elect a new node after a crash.
             cluster.kill(old_primary)
             until("the election", lambda: bool(cluster.myself(promoted).slots), 60)
@@ -119,11 +114,9 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", releases.UNSHARDED, ids=lambda commit: commit[:8])
-@pytest.mark.ci_cases(1)
-def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls, release):
+def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls):
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
-    with MixedUnshardedCluster(tmp_path / "cluster", release, tls=by_tls, **options) as cluster:
+    with MixedUnshardedCluster(tmp_path / "cluster", tls=by_tls, **options) as cluster:
         primary, (first, second) = cluster.wait_for_roles()
         founded = cluster.status()
         with Appender(cluster, 0.02) as writer:
@@ -140,7 +133,7 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
             check_service()
             cluster.fail_over_to(first)
             check_service()
-            cluster.check_change_beside_old_nodes(release)
+            cluster.check_change_beside_old_nodes()
             # Two old voters replace a new primary after a crash.
             cluster.kill(first)
             until("the election", lambda: any(cluster.myself(port).slots for port in (primary, second)), 60)
@@ -195,10 +188,9 @@ class Documents(BackgroundClients):
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("kind", [MixedUnshardedCluster, MixedSeededCluster])
 def test_searches_go_on_and_miss_no_document_during_a_rolling_upgrade(tmp_path, by_tls, kind):
-    """The new nodes announce their builds on the bus, which the old ones must skip."""
     options = {"nodes": 6, "cluster-write-acks": "0"} if kind is MixedSeededCluster else {}
     count = int(os.environ.get("STARLING_UPGRADE_DOCUMENTS", "3000"))
-    with kind(tmp_path / "cluster", releases.LATEST, tls=by_tls, **options) as cluster:
+    with kind(tmp_path / "cluster", tls=by_tls, **options) as cluster:
         cluster.starling("status", cluster.address, "--wait")
 
         def ask(line):

@@ -127,23 +127,18 @@ def test_stopping_the_whole_cluster_spares_nodes_that_cannot_save(site):
 
 
 @on("durable-3", "cache-6")
-def test_upgrade_all_nodes_under_load_and_only_then_store_json(blank_site):
+def test_upgrade_all_nodes_under_load(blank_site):
     site = blank_site
-    site.deploy(releases.node_command(releases.LAST_WITHOUT_JSON))
+    site.deploy(releases.node_command())
     application = Application(site, random.Random(1))
 
     def write_json():
         """Writes through each node to each shard."""
-        return {site.call(name, "JSON.SET", key, "$", "[1]")[0] for name in site.names for key in "abc"}
-
-    def check_that_json_is_refused():
-        for reply in write_json():
-            assert "unknown command" in reply or "JSON writes are refused" in reply
+        replies = {site.call(name, "JSON.SET", key, "$", "[1]")[0] for name in site.names for key in "abc"}
+        assert replies == {"OK"}
 
     with application.working():
-        procedures.upgrade_all_nodes(site, before_each=check_that_json_is_refused)
-        assert site.call("a", "EXISTS", *"abc") == ["0"]
-        assert write_json() == {"OK"}
+        procedures.upgrade_all_nodes(site, before_each=write_json)
     application.check()
     assert [site.call("b", "JSON.GET", key) for key in "abc"] == [["[1]"]] * 3
 

@@ -29,8 +29,8 @@ FIRST_CHECKSUMMED = "6220733e6dfbce929441fb589fc9a4ebc992c4d6"
 """The commit of release 1.1, the first with AOF checksums, nodes.conf.recent and the history of edits."""
 LAST_WITHOUT_JSON = "12f6b8d6cce94b92cab321eb68229ac7b31800c4"
 """The commit of release 1.2, the first with `status --can-stop` and the production config files."""
-LATEST = "d3ae05f2f036ae416f5897f79f49ff432d543cc8"
-"""The commit of release 1.3, the first with JSON, Search and short AOF trailers."""
+LATEST = "edadb6ecb2d4906a64af7e16d664745e49ab599e"
+"""The commit of release 1.4."""
 CLUSTER_RUNS = "0315e3fb3533c9209b5f01c619f909b3c9b14d94"
 """A commit between releases 1.2 and 1.3, whose cluster nodes wrote runs of short AOF trailers."""
 # The latest release comes first, because CI runs the first case of a costly test.
@@ -74,7 +74,7 @@ def _with_bytecode(commit: str) -> Path:
     return folder
 
 
-def node_command(commit: str) -> tuple[str, ...]:
+def node_command(commit: str = LATEST) -> tuple[str, ...]:
     """Returns the command that starts a node of a release. -P keeps it from importing this checkout."""
     # Without cached bytecode every start would compile the whole package.
     environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={_with_bytecode(commit)}")

@@ -17,7 +17,6 @@ from starling.tools.backup import index_builds, indexes, redis_indexes
 from starling.tools.backup.index_strings import IndexStrings
 from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.importing import one_server, routing
-from tests.support import releases
 from tests.support.documents import MODULE, launch_with_json
 from tests.support.search_indexes import FILL, assert_filled, definition
 from tests.support.server_process import REDIS_7_0, STARLING
@@ -102,15 +101,6 @@ def test_a_backup_of_redisearch_has_its_aliases(launch_redisearch, launch, tmp_p
     assert b"sortable" in definition(target)
     target.run("FT.CREATE shapes SCHEMA s TAG")
     assert "keeps the search index or alias 'shapes'" in starling(*restore)
-
-
-def test_a_restore_asks_the_targets_own_release(launch, tmp_path, starling):
-    source, old = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LATEST))
-    source.run("SET k 1", "FT.CREATE lean NOFREQS SCHEMA t TEXT")
-    starling("backup", source.address, tmp_path / "backup")
-    assert "NOFREQS is not supported" in starling(
-        "restore", old.address, tmp_path / "backup", "--yes", code=1
-    )
 
 
 @pytest.mark.modules

@@ -5,7 +5,6 @@ import redis
 from redis.commands.search.query import Query
 
 from starling.testing import Cluster
-from tests.support import releases
 from tests.support.documents import MODULE, launch_with_json
 from tests.support.server_process import STARLING
 from tests.tools.importing.sides import Side
@@ -33,16 +32,6 @@ def test_both_options_survive_a_restart_replication_and_a_restore(launch, tmp_pa
     node.run("HSET a age 1")
     replica.catch_up(node)
     assert replica.run(QUERY) == b"*1\r\n:0\r\n"
-
-
-def test_a_replica_of_release_1_3_prevents_both_options(launch):
-    node, old = launch(STARLING), launch(STARLING, command=releases.node_command(releases.LATEST))
-    old.replicate(node)
-    node.run("FT.CREATE i STOPWORDS 1 filter SCHEMA t TEXT", "FT.CONFIG SET DEFAULT_DIALECT 2")
-    for request in (ADULTS.replace(" i ", " j "), VECTOR):
-        assert b"FILTER_AND_VAMANA writes are refused" in node.do(*request.split())
-    old.catch_up(node)
-    assert b"VECTOR" not in node.run("FT.INFO i") and "Failed to apply" not in old.log
 
 
 @pytest.mark.parametrize("kind", [STARLING, pytest.param(MODULE, marks=pytest.mark.modules)])

@@ -6,7 +6,6 @@ import sys
 import pytest
 
 from starling.testing import Cluster
-from tests.support import releases
 from tests.support.server_process import REDIS_7_0
 from tests.tools.importing.sides import KILLED_AT, Side, application
 
@@ -42,11 +41,13 @@ def new(cluster):
     return side
 
 
-def kill_and_finish(python, switch, step, launch, new, starling):
+@pytest.mark.parametrize(("switch", "step"), [(each, step) for each in FLAGS for step in steps(each)])
+@pytest.mark.ci_cases(3)
+def test_a_second_run_finishes_the_import(switch, step, launch, new, starling):
     old = Side([launch(REDIS_7_0, "--repl-diskless-sync-delay", "0", config="")])
     args = ["import", old.address, new.address, "--yes", *FLAGS[switch]]
     with application(old) as counters:
-        assert subprocess.run([*python, "-c", KILLED_AT, step, *args], timeout=120).returncode == -9
+        assert subprocess.run([sys.executable, "-c", KILLED_AT, step, *args], timeout=120).returncode == -9
         old.nodes[0].run("CLIENT UNPAUSE")
         is_open = step in ONCE_OPEN[switch]
         assert old.accepts_writes() != (is_open or step in WHILE_CLOSED)
@@ -56,17 +57,3 @@ def kill_and_finish(python, switch, step, launch, new, starling):
         starling(*args)
     assert new.accepts_writes() and not old.accepts_writes()
     assert {key: int(new.run(f"GET {key}")) for key in counters} == counters
-
-
-@pytest.mark.parametrize(("switch", "step"), [(each, step) for each in FLAGS for step in steps(each)])
-@pytest.mark.ci_cases(3)
-def test_a_second_run_finishes_the_import(switch, step, launch, new, starling):
-    kill_and_finish([sys.executable], switch, step, launch, new, starling)
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("step", [*WHILE_CLOSED, WHILE_COPYING[0]])
-@pytest.mark.parametrize("switch", FLAGS)
-def test_an_import_of_the_last_release_is_finished_too(switch, step, launch, new, starling):
-    command = releases.node_command(releases.LATEST)
-    kill_and_finish(command[: command.index("-m")], switch, step, launch, new, starling)
