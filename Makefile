@@ -216,7 +216,7 @@ lint: $(STAMP) ## Check style, types, layers and the .pxd files
 	$(BIN)/lint-imports
 
 docs: $(STAMP) ## Regenerate the reference pages from the code
-	$(BIN)/python -m starling.tools.reference
+	$(BIN)/python -m starling.tools.reference.pages
 
 sim: $(STAMP) ## Search 2000 simulated runs for faults
 	$(BIN)/starling sim faults --seeds 2000 --workers $(WORKERS)

@@ -306,7 +306,7 @@ def package_folders() -> dict[str, str]:
         for name in (folder, *(f"{folder}.{each}" for each in find_packages(ROOT / folder))):
             found[f"starling.{name}"] = name.replace(".", "/")
     if (ROOT / "docs" / "course").is_dir():
-        found["starling.tools.play.course"] = "docs/course"
+        found["starling.tools.dashboard.play.course"] = "docs/course"
     else:
         print("docs/course is missing, so `starling dashboard --play` will offer no scenes", file=sys.stderr)
     return found

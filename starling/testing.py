@@ -1,6 +1,6 @@
 """The public API for starting Starling nodes and clusters and injecting faults. See docs/testing.md."""
 
-from starling.tools.admin.client import AdminError
+from starling.tools.lib.errors import AdminError
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.node import Node
 from starling.tools.testing.options import Options

@@ -74,7 +74,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 @pytest.fixture(scope="session", autouse=True)
 def _forked_releases() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("starling.tools.up.processes.start_detached", fork_or_start_detached)
+        patch.setattr("starling.tools.lib.local.processes.start_detached", fork_or_start_detached)
         yield
 
 

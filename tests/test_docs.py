@@ -8,7 +8,7 @@ import pytest
 
 from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools import reference
+from starling.tools.reference import pages as reference
 
 pytestmark = pytest.mark.xdist_group("docs")
 

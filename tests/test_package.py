@@ -170,7 +170,7 @@ def test_it_works_in_a_project_with_packages_of_the_same_names(
         (tmp_path / name / "__init__.py").write_text("OWNER = 'the user'\n")
     shutil.copy(ROOT / "tests/support/user_project.py", tmp_path / "test_project.py")
     (tmp_path / "test_own.py").write_text(
-        "import starling.tools.admin.client, cluster, protocol, tools\n\n"
+        "import starling.tools.lib.client.connection, cluster, protocol, tools\n\n"
         "def test_own():\n"
         "    assert cluster.OWNER == protocol.OWNER == tools.OWNER == 'the user'\n"
     )
@@ -200,9 +200,14 @@ def test_the_examples_of_the_testing_guide_and_the_readme_pass(
 def test_an_editable_installation_needs_no_links(tmp_path: Path) -> None:
     clone = without_links(tmp_path)
     python = environment_with(tmp_path, "--editable", clone) / "bin/python"
-    script = "from starling.tools.play import controller as it; print(it.__file__, len(it.course()))"
+    script = (
+        "from starling.tools.dashboard.play import controller as it; print(it.__file__, len(it.course()))"
+    )
     for cwd in (tmp_path, clone):
-        assert run(python, "-c", script, cwd=cwd).split() == [str(clone / "tools/play/controller.py"), "5"]
+        assert run(python, "-c", script, cwd=cwd).split() == [
+            str(clone / "tools/dashboard/play/controller.py"),
+            "5",
+        ]
 
 
 def test_cython_finds_its_sources_without_links(tmp_path: Path) -> None:

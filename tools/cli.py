@@ -1,6 +1,6 @@
 """The entry point of the `starling` command.
 
-`starling node` starts a node directly. All other subcommands are listed in tools/subcommand_table.py.
+`starling node` starts a node directly. The others are listed in tools/lib/console/subcommand_table.py.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def main(argv: list[str] | None = None) -> int:
 
         return node_main(args[1:])
     if args in (["--version"], ["-v"]):  # Importing typer would take most of the time.
-        from starling.tools.version import print_version
+        from starling.tools.command_line.version import print_version
 
         print_version()
         return 0
@@ -44,7 +44,7 @@ def main(argv: list[str] | None = None) -> int:
 def _run_subcommand(args: list[str], *, owns_process: bool) -> int:
     # In another program's process, freezing would keep that program's garbage forever.
     with _long_lived_objects() if owns_process else nullcontext():
-        from starling.tools.subcommands import load, run
+        from starling.tools.command_line.application import load, run
 
         root = load(args)
     return run(args, root)

@@ -7,7 +7,7 @@ import sys
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.lib.errors import WaitTimeoutError
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.apps.packages import python_environment
 from tests.apps.snippets import snippet

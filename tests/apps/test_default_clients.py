@@ -11,7 +11,7 @@ from redis.cluster import LoadBalancingStrategy, RedisCluster
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.support.waiting import until
 

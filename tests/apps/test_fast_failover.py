@@ -13,7 +13,7 @@ from threading import Event
 import pytest
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.client import info
+from starling.tools.lib.client.connection import info
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import NODE_TIMEOUT_MS, TAGS, Shard

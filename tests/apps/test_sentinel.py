@@ -8,8 +8,8 @@ import redis
 from redis.sentinel import Sentinel
 
 from starling.testing import Cluster
-from starling.tools.up.ports import free_port
-from starling.tools.up.tls import tls_files
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.tls import tls_files
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.apps.sentinels import HOST, NAME, PASSWORD, wait_for_instances
 from tests.support import connecting

@@ -118,7 +118,9 @@ def test_the_admin_container_runs_the_tools_and_the_image_has_the_course(project
     assert "[OK] All 16384 slots covered" in project.compose(
         "exec", "admin", "starling", "check", "node1:7000"
     )
-    course = project.compose("exec", "admin", "sh", "-c", "ls /usr/local/lib/*/*/starling/tools/play/course")
+    course = project.compose(
+        "exec", "admin", "sh", "-c", "ls /usr/local/lib/*/*/starling/tools/dashboard/play/course"
+    )
     assert set(course.split()) >= {page.name for page in (ROOT / "docs/course").glob("*.md")}
 
 

@@ -15,7 +15,7 @@ from itertools import chain
 
 import pytest
 
-from starling.tools.up.certificates import CertificateAuthority
+from starling.tools.lib.local.certificates import CertificateAuthority
 from tests.containers.engine import run, wait_for
 from tests.containers.release import CHART, NAME, TIMEOUT_S, WAIT, Release
 from tests.support import releases

@@ -7,7 +7,7 @@ import runpy
 
 import pytest
 
-from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus
+from starling.tools.lib.health.autopilot_status import AutopilotStatus, MemberStatus
 from tests.containers.release import CHART
 
 SCRIPT = runpy.run_path(str(CHART / "files/last_copies.py"))

@@ -18,15 +18,16 @@ from unittest.mock import patch
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Node
-from starling.tools.admin.client import Address, AdminError, show
-from starling.tools.archive import replay
-from starling.tools.archive.catalog import Catalog
-from starling.tools.archive.points import Share, choose_shares, stale_slots
-from starling.tools.archive.segments import Header
 from starling.tools.archive.survey import Survey
-from starling.tools.backup.locations import Folder
 from starling.tools.cli import main
-from starling.tools.up.processes import environment
+from starling.tools.lib.archives import replay
+from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.archives.points import Share, choose_shares, stale_slots
+from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.client.connection import Address, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import environment
+from starling.tools.lib.storage.locations import Folder
 from tests.e2e.histories import History, Key, Value, contents, now_ms
 from tests.support.forking import fork_node
 from tests.support.process import ROOT

@@ -6,7 +6,7 @@ import threading
 import time
 from dataclasses import dataclass, field
 
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.lib.errors import WaitTimeoutError
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

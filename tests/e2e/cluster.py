@@ -15,16 +15,16 @@ from typing import Any, Self
 from redis import Redis
 from redis.cluster import RedisCluster
 
-from starling.tools.admin.checks.check import Health, check
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info, view
-from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.check import Health, check
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir
+from starling.tools.lib.nodes.topology import Cluster, Member, cluster_info, view
 from starling.tools.testing.health import fetch_view, health_problems
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, NodeDir
 from tests.support.connecting import USES_TLS, for_redis_py
 from tests.support.process import CLI, output_of
 from tests.support.waiting import until

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from starling.tools.up import processes
+from starling.tools.lib.local import processes
 from tests.e2e.cluster import TRANSPORTS, RunningCluster
 from tests.support.connecting import USES_TLS
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from playwright.sync_api import Page
 
-from starling.tools.admin.common.slots import SLOT_COUNT, even_shares
+from starling.tools.lib.nodes.slots import SLOT_COUNT, even_shares
 from tests.e2e.fed_dashboard import fed
 from tests.support.waiting import repeating
 

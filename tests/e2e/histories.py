@@ -16,8 +16,15 @@ from typing import Any, TypeAlias
 
 from starling.protocol.rdb.records import HashRecord, ListRecord, SetRecord, SortedSetRecord
 from starling.testing import Cluster
-from starling.tools.admin.client import Address, Arg, Clients, ServerError, UnreachableError, parse_address
-from starling.tools.backup.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.client.connection import (
+    Address,
+    Arg,
+    Clients,
+    ServerError,
+    UnreachableError,
+    parse_address,
+)
 
 Key: TypeAlias = tuple[int, bytes]
 """A database and a name."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from http.client import HTTPConnection
 
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
 
 
 def get(port: int, path: str, timeout_s: float = 10) -> tuple[int, str]:

@@ -12,10 +12,11 @@ from itertools import count
 from pathlib import Path
 from statistics import median
 
-from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError, info
 from starling.tools.bench.servers import STARLING, Program, server_folder
 from starling.tools.bench.workloads.peers import newest_peers
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, info
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until

@@ -14,7 +14,7 @@ from functools import partial
 from redis.cluster import RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 from tests.support.waiting import repeating, until
 
 

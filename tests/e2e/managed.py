@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from contextlib import contextmanager, suppress
 
-from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import AutopilotStatus, read_status
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 
 TIMEOUT_S = 180.0

@@ -9,8 +9,8 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable
 
-from starling.tools.admin.client import Client, info
 from starling.tools.bench.servers import STARLING, running
+from starling.tools.lib.client.connection import Client, info
 
 Request = list[bytes]
 BATCH = 1000

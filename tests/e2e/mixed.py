@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from starling.tools.admin.client import config
-from starling.tools.admin.members.form import cluster_info
-from starling.tools.up.local import HOST
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.client.connection import config
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.nodes.topology import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.managed import SeededCluster
 from tests.e2e.unsharded import UnshardedCluster

@@ -11,8 +11,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from starling.tools.admin.client import Client
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.load import Appender
 
 OLD, NEW = "the-old-password", "the-new-password"

@@ -15,7 +15,7 @@ from unittest.mock import patch
 from PIL import Image
 from playwright.sync_api import Page, expect
 
-from starling.tools.admin.client import show
+from starling.tools.lib.client.connection import show
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load
 from tests.e2e.managed import SeededCluster

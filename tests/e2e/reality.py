@@ -22,11 +22,11 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.servers import server_folder
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.runs import measured
-from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 
 LATENCY_MS = 0.1

@@ -11,8 +11,7 @@ import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from starling.tools.admin.members.form import own_view
-from starling.tools.admin.nodes.topology import Member
+from starling.tools.lib.nodes.topology import Member, own_view
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
 from tests.support.process import output_of

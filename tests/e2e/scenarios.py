@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 
 from starling.protocol.keyslot import SLOTS
 from starling.testing import Writes
-from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.members.form import view
-from starling.tools.admin.nodes.topology import Member
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import Member, view
 from starling.tools.testing.node import key_in
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats

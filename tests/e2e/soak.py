@@ -20,9 +20,9 @@ from statistics import median
 import psutil
 
 from starling.testing import Cluster
-from starling.tools.admin.client import info
 from starling.tools.bench.workloads.aging import TYPES, Phase, fill
 from starling.tools.bench.workloads.connections import Connection, exchange, pipelines
+from starling.tools.lib.client.connection import info
 from starling.tools.testing.node import Node
 from tests.support.waiting import until
 

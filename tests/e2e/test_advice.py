@@ -11,8 +11,8 @@ from socket import create_connection
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.client import info
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until

@@ -12,14 +12,15 @@ import pytest
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Server
-from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.members.form import own_view
-from starling.tools.archive import points
-from starling.tools.archive.catalog import show_time
-from starling.tools.archive.points import NotRestorableError, choose_shares, stale_slots
-from starling.tools.backup.inputs import InputFile
-from starling.tools.backup.rdb_file import RdbFile
 from starling.tools.cli import main
+from starling.tools.lib.archives import points
+from starling.tools.lib.archives.catalog import show_time
+from starling.tools.lib.archives.points import NotRestorableError, choose_shares, stale_slots
+from starling.tools.lib.bulk.reading.inputs import InputFile
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import own_view
 from tests.e2e.archived import Archive
 from tests.e2e.histories import TAGS, Write, contents, now_ms, recording
 from tests.support.waiting import repeating, until

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster, Options
-from starling.tools.admin.members.form import cluster_info, view
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.nodes.topology import cluster_info, view
 from starling.tools.testing.network import Network
-from starling.tools.up.local import HOST
 from tests.support.connecting import USES_TLS
 from tests.support.platforms import needs_network_faults
 from tests.support.recorder import Recording, saved

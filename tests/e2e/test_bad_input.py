@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import info
-from starling.tools.admin.members.form import cluster_info
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.nodes.topology import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.support import connecting
 from tests.support.connecting import HOST

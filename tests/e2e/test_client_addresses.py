@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.cluster import HOST, RunningCluster
 from tests.support.connecting import USES_TLS, for_redis_py
 from tests.support.server_process import STARLING

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import Client, ServerError
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.local.cluster import HOST
 from tests.conftest import needs_redis
 from tests.e2e import scenarios
 from tests.e2e.broadcast import broadcast

@@ -9,7 +9,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 

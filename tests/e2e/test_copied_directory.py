@@ -6,7 +6,7 @@ import signal
 import pytest
 from redis import Redis, RedisError
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
 

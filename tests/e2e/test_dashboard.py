@@ -10,12 +10,12 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from starling.testing import Cluster
-from starling.tools.admin.client import Client, show
-from starling.tools.admin.common.slots import even_shares
-from starling.tools.admin.health.findings import Remedy
-from starling.tools.admin.health.nodes import NODE_FAILED
-from starling.tools.admin.health.outages import NO_SUCCESSOR
 from starling.tools.dashboard.page_state import PageState
+from starling.tools.lib.client.connection import Client, show
+from starling.tools.lib.health.findings import Remedy
+from starling.tools.lib.health.nodes import NODE_FAILED
+from starling.tools.lib.health.outages import NO_SUCCESSOR
+from starling.tools.lib.nodes.slots import even_shares
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.e2e.fed_dashboard import a_node, fed

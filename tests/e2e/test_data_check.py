@@ -10,8 +10,8 @@ import psutil
 import pytest
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Client, info
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.cluster import REDIS_CLI, RunningCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.mixed_load import MixedLoad

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.up.local import HOST
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.e2e.load import Appender
 from tests.e2e.managed import SeededCluster, phase
 from tests.e2e.unsharded import UnshardedCluster

@@ -18,7 +18,7 @@ import pytest
 import redis
 from redis.exceptions import RedisError, ResponseError
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support import connecting
 from tests.support.process import client_of
 from tests.support.server_process import KINDS, STARLING, Launch, command_of

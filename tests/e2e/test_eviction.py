@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from starling.tools.admin.client import info
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.cluster import RunningCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until

@@ -9,11 +9,12 @@ from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
-from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.members.form import cluster_info, own_view
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.ports import BUS_OFFSET, free_port
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout
+from starling.tools.lib.local.ports import BUS_OFFSET, free_port
+from starling.tools.lib.nodes.topology import cluster_info, own_view
 from tests.e2e import scenarios
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import TAGS, Shard

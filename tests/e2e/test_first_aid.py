@@ -6,8 +6,8 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 
 import pytest
 
-from starling.tools.admin.client import ServerError, config, info
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import ServerError, config, info
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.http_client import get
 from tests.e2e.managed import TIMEOUT_S, SeededCluster
 from tests.e2e.unsharded import UnshardedCluster

@@ -16,7 +16,7 @@ import pytest
 import redis
 
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 from tests.support import connecting
 from tests.support.listener import Listener
 from tests.support.process import Process, Start, ready

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.platforms import needs_linux

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.tools.admin.client import ServerError
+from starling.tools.lib.client.connection import ServerError
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -13,11 +13,11 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
-from starling.tools.admin.client import show
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import own_view
-from starling.tools.admin.migration.migrations import Dialect, list_migrations, running_migrations
-from starling.tools.up.processes import environment
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.processes import environment
+from starling.tools.lib.nodes.migrations import Dialect, list_migrations, running_migrations
+from starling.tools.lib.nodes.topology import own_view
 from tests.e2e.load import Load
 from tests.support.process import CLI
 

@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.monitoring.http_client import Key, key, values
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.http_client import get

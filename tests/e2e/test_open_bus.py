@@ -6,10 +6,10 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from starling.tools.admin.client import Client
 from starling.tools.cli import main
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.passwords import OLD, OPTIONS, accepted, guide_section, writer
 from tests.e2e.unsharded import UnshardedCluster

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster, Node, Options
-from starling.tools.admin.client import ServerError
+from starling.tools.lib.client.connection import ServerError
 from tests.support.connecting import USES_TLS
 from tests.support.platforms import needs_network_faults
 from tests.support.waiting import until

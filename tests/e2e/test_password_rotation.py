@@ -9,9 +9,9 @@ from hashlib import sha256
 
 import pytest
 
-from starling.tools.admin.client import info
 from starling.tools.cli import main
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.passwords import NEW, OLD, OPTIONS, accepted, guide_section, writer
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until

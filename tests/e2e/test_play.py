@@ -7,9 +7,9 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from starling.tools.admin.health.nodes import NODE_FAILED
-from starling.tools.play.actions import ACTIONS
-from starling.tools.play.api import Description, Load, Playing, State
+from starling.tools.dashboard.play.actions import ACTIONS
+from starling.tools.dashboard.play.api import Description, Load, Playing, State
+from starling.tools.lib.health.nodes import NODE_FAILED
 from tests.e2e.fed_dashboard import a_node, fed
 from tests.support.browser import browsing, needs_browser, playground
 

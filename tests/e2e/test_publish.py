@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from starling.tools.admin.members.form import cluster_info
+from starling.tools.lib.nodes.topology import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -4,9 +4,10 @@ from contextlib import closing
 
 import pytest
 
-from starling.tools.admin.client import AdminError, Client
 from starling.tools.cli import main
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e

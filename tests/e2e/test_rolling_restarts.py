@@ -16,8 +16,8 @@ from redis.backoff import NoBackoff
 from redis.exceptions import LockNotOwnedError
 from redis.retry import Retry
 
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.managed import SeededCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import repeating, until

@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.waiting import until
 
 HOST = "127.0.0.1"

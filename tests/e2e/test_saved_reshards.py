@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import info
+from starling.tools.lib.client.connection import info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -11,7 +11,7 @@ from random import Random
 import psutil
 import pytest
 
-from starling.tools.admin.client import Client, ServerError
+from starling.tools.lib.client.connection import Client, ServerError
 from tests.support.server_process import STARLING
 
 pytestmark = pytest.mark.e2e

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.members.form import cluster_info, view
-from starling.tools.admin.members.membership import failover
+from starling.tools.lib.members.membership import failover
+from starling.tools.lib.nodes.topology import cluster_info, view
 from tests.e2e.broadcast import broadcast
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.process import Process, Start
 
 pytestmark = pytest.mark.e2e

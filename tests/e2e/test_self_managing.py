@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.members.form import view
+from starling.tools.lib.nodes.topology import view
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
 from tests.e2e.managed import OPTIONS, ManagedView, SeededCluster, directives, phase

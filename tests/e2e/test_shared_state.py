@@ -6,9 +6,10 @@ from contextlib import closing
 import pytest
 import redis
 
-from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.client import Access, AdminError, Client
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Access, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import read_status
+from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.shared.cluster import library
 from tests.support.waiting import until
 

@@ -6,8 +6,9 @@ from contextlib import closing, suppress
 
 import pytest
 
-from starling.tools.admin.client import AdminError, Client, ServerError, info
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, ServerError, info
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until

@@ -5,8 +5,9 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.tools.admin.client import info
+from starling.tools.lib.client.connection import info
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until

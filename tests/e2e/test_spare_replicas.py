@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.members.form import link_is_up, view
+from starling.tools.lib.members.form import link_is_up
+from starling.tools.lib.nodes.topology import view
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

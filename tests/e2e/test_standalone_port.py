@@ -11,7 +11,7 @@ import psutil
 import pytest
 import redis
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.conftest import needs_redis
 from tests.e2e.sockets import HOST, dial
 from tests.support.server_process import REDIS_7_0

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import Client
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import view
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.nodes.topology import view
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from starling.hot_path import IS_COMPILED
-from starling.tools.admin.client import Client, info
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info, view
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.nodes.topology import cluster_info, view
 from tests.e2e.cluster import RunningCluster
 from tests.support.certificates import Certificates
 from tests.support.platforms import HAS_MALLINFO

@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from starling.tools.cli import main
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.certificates import Issued, install
 from tests.support.waiting import until
 

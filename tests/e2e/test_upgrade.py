@@ -13,8 +13,8 @@ import pytest
 from redis.commands.search.query import Query
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.client import info
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
 from tests.support.waiting import until

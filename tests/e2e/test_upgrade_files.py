@@ -8,10 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.client import AdminError, config
 from starling.tools.cli import main
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.client.connection import config
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import read_status
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.peers.content import content

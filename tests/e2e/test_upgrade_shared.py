@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from starling.tools.admin.client import Access, Client, config
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Access, Client, config
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.mixed import MixedSeededCluster, MixedUnshardedCluster
 from tests.support.waiting import until
 

@@ -7,9 +7,10 @@ from __future__ import annotations
 import pytest
 from redis.exceptions import NoPermissionError
 
-from starling.tools.admin.client import Access, Client
-from starling.tools.admin.members.form import link_is_up, view
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Access, Client
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.members.form import link_is_up
+from starling.tools.lib.nodes.topology import view
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.waiting import until

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from contextlib import closing
 
-from starling.tools.admin.client import Client
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.managed import TIMEOUT_S, SeededCluster
 from tests.support.waiting import until
 

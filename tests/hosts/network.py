@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_interface
 from pathlib import Path
 
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 from tests.e2e.cluster import server_command
 from tests.support.process import output_of
 from tests.support.waiting import until

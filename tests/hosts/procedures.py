@@ -12,8 +12,8 @@ from pathlib import Path
 
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.protocol.keyslot import key_slot
-from starling.tools.up.certificates import CertificateAuthority
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.certificates import CertificateAuthority
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.hosts import catalog
 from tests.hosts.site import ADDRESSES
 from tests.support import manual

@@ -14,7 +14,7 @@ import sys
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support import manual
 from tests.support.process import ROOT, output_of
 from tests.support.waiting import repeating, until

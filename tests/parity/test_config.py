@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.platforms import needs_other_loopbacks
 from tests.support.server_process import STARLING, Launch, ServerProcess
 

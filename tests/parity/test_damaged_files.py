@@ -19,8 +19,8 @@ from starling.cluster.store.dump import snapshot
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.check_aof import Checker, CheckFailed
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.aof import Checker, CheckFailed
+from starling.tools.check_files.rdb import check_rdb
 from tests.cluster.store.loading import load
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import FAR_MS, Command

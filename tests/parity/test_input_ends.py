@@ -20,7 +20,7 @@ import pytest
 from starling.cluster.node.clients.stalls import GAVE_UP_MS
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Cluster, Server
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.lib.errors import WaitTimeoutError
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import standalone
 from tests.cluster.node.standalone.clients import STANDALONE, unsharded

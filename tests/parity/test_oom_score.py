@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.parity.children import child, fill
 from tests.support.platforms import needs_linux
 from tests.support.server_process import Launch

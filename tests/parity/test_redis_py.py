@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.cluster import RunningCluster
 from tests.parity.drive import names_of_data_commands
 from tests.parity.redis_py_calls import FAMILIES, RecordedCall, Recorder

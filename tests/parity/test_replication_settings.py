@@ -10,7 +10,7 @@ import pytest
 
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.listener import Listener
 from tests.support.oracle import Connection
 from tests.support.raw_replica import RawReplica

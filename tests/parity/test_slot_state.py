@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.members.form import view
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.nodes.topology import view
 from tests.conftest import needs_redis
 from tests.e2e.cluster import RunningCluster
 from tests.support.server_process import REDIS_7_0

@@ -11,8 +11,8 @@ import signal
 from collections import defaultdict
 from contextlib import ExitStack, closing, suppress
 
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.ports import free_port
 from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
 from tests.support.server_process import Launch, ServerProcess

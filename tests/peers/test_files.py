@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.check_aof import Checker
-from starling.tools.check_rdb import check_rdb
-from starling.tools.up.ports import free_port
+from starling.tools.check_files.aof import Checker
+from starling.tools.check_files.rdb import check_rdb
+from starling.tools.lib.local.ports import free_port
 from tests.peers.content import assert_equal, content
 from tests.peers.formats import FORMATS
 from tests.peers.workloads import fill

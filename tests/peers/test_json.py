@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.rdb import check_rdb
 from tests.support.documents import MODULE, document_requests, documents, launch_with_json
 from tests.support.json_requests import KEYS, JsonRequests
 from tests.support.local import Local

@@ -4,7 +4,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.rdb import check_rdb
 from tests.peers.content import assert_equal
 from tests.peers.workloads import fill
 from tests.support.listener import hang_up

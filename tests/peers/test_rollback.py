@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support.peers import peer_program
 from tests.support.releases import FIRST_CHECKSUMMED, LAST_WITHOUT_JSON, LATEST, node_command
 from tests.support.server_process import STARLING

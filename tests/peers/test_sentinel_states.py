@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 import redis
 
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.apps.sentinels import HOST, NAME, PASSWORD, wait_for_instances
 from tests.support.peers import is_expected, peer_program
 from tests.support.waiting import until

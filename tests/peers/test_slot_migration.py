@@ -8,7 +8,7 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.cli import main
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.peers import NEWEST
 from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.rdb import check_rdb
 from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 

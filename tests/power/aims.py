@@ -12,9 +12,10 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from itertools import takewhile
 
 from starling.protocol.data_check import OPTION
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.members.form import own_view
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.slots import ranges
+from starling.tools.lib.nodes.topology import own_view
 
 _TIMEOUT_S = 20.0
 _SLOTS_MOVED = 1500

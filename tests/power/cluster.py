@@ -15,13 +15,13 @@ from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from starling.testing import Cluster, Node
-from starling.tools.admin.client import show
-from starling.tools.admin.common.waiting import when_loaded
-from starling.tools.admin.members.form import own_view
-from starling.tools.admin.nodes.replicas import in_sync_replicas
 from starling.tools.cli import main
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.local.node_dir import NodeDir
+from starling.tools.lib.nodes.replicas import in_sync_replicas
+from starling.tools.lib.nodes.topology import own_view
 from starling.tools.testing.writes import Writes
-from starling.tools.up.node_dir import NodeDir
 from tests.power.disk import Disk
 from tests.support.waiting import until
 

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from starling.tools.admin.members.form import view
+from starling.tools.lib.nodes.topology import view
 from tests.power.aims import AIMS
 from tests.power.cluster import SHAPES, TIMEOUT_S, PoweredCluster
 from tests.power.conftest import on_ext4

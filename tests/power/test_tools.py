@@ -11,13 +11,13 @@ import pytest
 
 from starling.cluster.core.nodes_format import parse
 from starling.testing import Server
-from starling.tools.admin.client import config, info, show
 from starling.tools.cli import main
 from starling.tools.importing.driver import Import
-from starling.tools.up.layout import Layout, read_layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.node_dir import NodeDir, running_nodes
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import config, info, show
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout, read_layout
+from starling.tools.lib.local.node_dir import NodeDir, running_nodes
+from starling.tools.lib.local.ports import free_port
 from starling.tools.up.resize_state import ResizeState, delete_resize_state, read_resize_state
 from tests.power.cluster import PoweredCluster, suspend
 from tests.power.conftest import on_ext4

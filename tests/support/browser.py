@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from playwright.sync_api import ConsoleMessage, Page, expect, sync_playwright
 
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import environment
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import environment
 from tests.conftest import NO_BROWSER
 from tests.e2e.cluster import RunningCluster
 from tests.support.process import CLI

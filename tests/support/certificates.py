@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from starling.tools.up.certificates import CertificateAuthority
+from starling.tools.lib.local.certificates import CertificateAuthority
 
 HOSTS = ("127.0.0.1", "localhost")
 PASSWORD = "open sesame"

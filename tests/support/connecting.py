@@ -13,7 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from starling.tools.up.tls import TlsFiles, tls_files
+from starling.tools.lib.local.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
 USES_TLS = os.environ.get("STARLING_E2E_TLS") == "1"

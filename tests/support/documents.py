@@ -5,7 +5,7 @@ from contextlib import closing
 from hashlib import sha1
 from random import Random
 
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 from tests.support.json_requests import JsonRequests
 from tests.support.peers import modules_program
 from tests.support.server_process import REDIS_7_0, STARLING

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from threading import Lock
 
-from starling.tools.up.fork_server import ForkedNode, ForkServer
+from starling.tools.lib.local.fork_server import ForkedNode, ForkServer
 
 _servers: dict[frozenset[tuple[str, str]], ForkServer] = {}
 _lock = Lock()

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, NO_REPLY
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.lib.errors import WaitTimeoutError
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.frames import Incomplete, parse_frame
 from tests.support.oracle import Connection, Oracle, to_argv

@@ -21,7 +21,7 @@ import pytest
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.peers import installed_program
 from tests.support.waiting import until
 

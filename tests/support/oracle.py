@@ -14,7 +14,7 @@ import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Server
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
 from tests.support.frames import Frame, Incomplete, parse_frame, parse_reply
 
 SERVER = shutil.which("redis-server")

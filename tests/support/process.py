@@ -16,10 +16,10 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from starling.hot_path import FORM, VARIABLE
+from starling.tools.lib.local import processes
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.testing.workspace import Workspace
-from starling.tools.up import processes
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
 from tests.support import connecting
 from tests.support.forking import fork_node
 from tests.support.waiting import until

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.up.fork_server import CAN_FORK, Process
-from starling.tools.up.processes import start_detached
+from starling.tools.lib.local.fork_server import CAN_FORK, Process
+from starling.tools.lib.local.processes import start_detached
 from tests.support.forking import fork_node
 
 FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"

@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from typing import Self
 
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, NodeDir, start
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir, start
 from tests.support.oracle import Connection, real_server
 from tests.support.peers import peer_program
 from tests.support.waiting import until

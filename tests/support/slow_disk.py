@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import pytest
 
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.processes import NODE_COMMAND
 
 
 class Fsync(NamedTuple):

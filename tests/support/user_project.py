@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import pytest
 
 import starling
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 
 STARLING = Path(sysconfig.get_path("scripts"), "starling")
 

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 
 _T = TypeVar("_T")
 

@@ -3,10 +3,9 @@
 import pytest
 import typer
 
-from starling.tools.admin.access import access
-from starling.tools.admin.health.findings import Remedy
-from starling.tools.admin.health.nodes import NODE_FAILED
-from starling.tools.advice import (
+from starling.tools.command_line.application import application
+from starling.tools.lib.client.access import access
+from starling.tools.lib.console.advice import (
     NO_FLAGS,
     Flags,
     complete_command,
@@ -15,8 +14,9 @@ from starling.tools.advice import (
     use_flags,
     with_own_flags,
 )
-from starling.tools.subcommand_table import CONNECTING
-from starling.tools.subcommands import application
+from starling.tools.lib.console.subcommand_table import CONNECTING
+from starling.tools.lib.health.findings import Remedy
+from starling.tools.lib.health.nodes import NODE_FAILED
 from starling.tools.top.findings import _in_full
 
 

@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import Client
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.rdb import check_rdb
+from starling.tools.lib.client.connection import Client
 from tests.support.bloom_requests import BloomRequests, early_payload
 from tests.support.documents import MODULE
 from tests.support.documents import launch_with_json as launch_with_module

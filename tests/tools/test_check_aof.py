@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.store.dump import snapshot
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.check_aof import Checker, CheckFailed
+from starling.tools.check_files.aof import Checker, CheckFailed
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 GET = encode_command([b"GET", b"a"])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from starling.cluster.store.dump import snapshot
-from starling.tools.check_rdb import check_rdb
+from starling.tools.check_files.rdb import check_rdb
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.spec.command import COMMANDS
-from starling.tools.command_table import BEGIN, END, replaced, table
+from starling.tools.reference.command_table import BEGIN, END, replaced, table
 
 
 def test_table_lists_every_command() -> None:

@@ -4,8 +4,8 @@ import sys
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.drawing import require_matplotlib
+from starling.tools.lib.console.drawing import require_matplotlib
+from starling.tools.lib.errors import AdminError
 
 
 def test_missing_matplotlib_names_the_extra_to_install(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,13 +10,15 @@ from starling.protocol.rdb import codes
 from starling.protocol.rdb.module_data import module_id
 from starling.protocol.rdb.writer import Writer
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE, Definitions
-from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.backup import index_strings, indexes
-from starling.tools.backup.index_strings import IndexStrings
-from starling.tools.backup.manifest import Manifest, ShardEntry, read_manifest
-from starling.tools.backup.rdb_file import RdbFile
-from starling.tools.backup.redis_indexes import RedisIndexes
 from starling.tools.importing.indexes import IndexCopy
+from starling.tools.lib.bulk.indexes import definitions as indexes
+from starling.tools.lib.bulk.indexes import strings as index_strings
+from starling.tools.lib.bulk.indexes.redisearch import RedisIndexes
+from starling.tools.lib.bulk.indexes.strings import IndexStrings
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
 from tests.support.documents import MODULE, launch_with_json
 from tests.support.server_process import STARLING
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.output import print_error, say
+from starling.tools.lib.console.output import print_error, say
 
 
 def test_say_prints_without_markup_or_wrapping(capsys: pytest.CaptureFixture[str]) -> None:

@@ -11,12 +11,14 @@ import pytest
 
 from starling.protocol.search_definitions import Definitions, Stamp
 from starling.testing import Cluster
-from starling.tools.admin.client import Client, ServerError, as_dict, info
-from starling.tools.admin.migration import retry
-from starling.tools.backup import index_builds, indexes, redis_indexes
-from starling.tools.backup.index_strings import IndexStrings
-from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.importing import one_server, routing
+from starling.tools.lib.bulk.indexes import builds as index_builds
+from starling.tools.lib.bulk.indexes import definitions as indexes
+from starling.tools.lib.bulk.indexes import redisearch as redis_indexes
+from starling.tools.lib.bulk.indexes.strings import IndexStrings
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.client.connection import Client, ServerError, as_dict, info
+from starling.tools.lib.nodes import retry
 from tests.support.documents import MODULE, launch_with_json
 from tests.support.search_indexes import FILL, assert_filled, definition
 from tests.support.server_process import REDIS_7_0, STARLING

@@ -8,10 +8,10 @@ import pytest
 import typer
 
 from starling.hot_path import PACKAGE
-from starling.tools.admin.client import AdminError
 from starling.tools.cli import main
-from starling.tools.subcommand_table import GROUPS, SUBCOMMANDS
-from starling.tools.subcommands import load
+from starling.tools.command_line.application import load
+from starling.tools.lib.console.subcommand_table import GROUPS, SUBCOMMANDS
+from starling.tools.lib.errors import AdminError
 from tests.support.process import output_of
 
 MODULES = {f"starling.tools.{each.module}" for each in SUBCOMMANDS.values() if each.module}

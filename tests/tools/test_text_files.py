@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.chaos.page import read_page
-from starling.tools.chaos.scenario import read_scenario_file
+from starling.tools.faults.page import read_page
+from starling.tools.faults.scenario import read_scenario_file
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.text import read_text
+from starling.tools.lib.local.layout import Layout, read_layout
 from starling.tools.sim.cores.scenario import play
-from starling.tools.text_files import read_text
-from starling.tools.up.layout import Layout, read_layout
 
 Save = Callable[[str, str], Path]
 

@@ -13,39 +13,40 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from starling.tools.admin.access import with_access
-from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
-from starling.tools.admin.checks.advice import slow_failover
-from starling.tools.admin.checks.check import Health
-from starling.tools.admin.checks.check import check as check_cluster
-from starling.tools.admin.checks.settings import differences
-from starling.tools.admin.client import (
+from starling.tools.admin.ensure import ensure_cluster
+from starling.tools.admin.hot_output import json_text, print_report
+from starling.tools.admin.verbatim import CallCommand
+from starling.tools.lib.autopilot.manual_changes import AutopilotInfo, require_no_founders
+from starling.tools.lib.client.access import with_access
+from starling.tools.lib.client.connection import (
     Access,
-    AdminError,
     Client,
     ServerError,
     UnreachableError,
     parse_address,
     show,
 )
-from starling.tools.admin.common.arguments import EntryNode, Yes, confirm
-from starling.tools.admin.common.interrupts import if_unfinished
-from starling.tools.admin.common.progress import progress
-from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.common.units import counted, parse_bytes
-from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
-from starling.tools.admin.health.findings import Severity, worst
-from starling.tools.admin.health.output import check_lines
-from starling.tools.admin.health.reading import read_findings
-from starling.tools.admin.members import membership
-from starling.tools.admin.members.ensure import ensure_cluster
-from starling.tools.admin.members.form import form, require_empty, resolve
-from starling.tools.admin.migration import plan
-from starling.tools.admin.migration.conflicts import OnConflict
-from starling.tools.admin.migration.fix import fix as fix_cluster
-from starling.tools.admin.migration.migrations import cancel_failing, cluster_migrations
-from starling.tools.admin.migration.move import Method
-from starling.tools.admin.migration.resharding import (
+from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.console.arguments import EntryNode, Yes, confirm
+from starling.tools.lib.console.interrupts import if_unfinished
+from starling.tools.lib.console.output import out, print_data, print_error, say
+from starling.tools.lib.console.progress import progress
+from starling.tools.lib.console.units import counted, parse_bytes
+from starling.tools.lib.errors import AdminError, WaitTimeoutError
+from starling.tools.lib.health.advice import slow_failover
+from starling.tools.lib.health.check import Health
+from starling.tools.lib.health.check import check as check_cluster
+from starling.tools.lib.health.findings import Severity, worst
+from starling.tools.lib.health.joining_drift import differences
+from starling.tools.lib.health.output import check_lines
+from starling.tools.lib.health.reading import read_findings
+from starling.tools.lib.members import membership
+from starling.tools.lib.members.form import form, require_empty, resolve
+from starling.tools.lib.migration import plan
+from starling.tools.lib.migration.conflicts import OnConflict
+from starling.tools.lib.migration.fix import fix as fix_cluster
+from starling.tools.lib.migration.move import Method
+from starling.tools.lib.migration.resharding import (
     Measure,
     MoveOptions,
     plan_rebalance,
@@ -53,15 +54,14 @@ from starling.tools.admin.migration.resharding import (
     run_moves,
     wait_for_agreement,
 )
-from starling.tools.admin.migration.transfer import BATCH_KEYS
-from starling.tools.admin.monitoring.events import TIMEOUT_S, EventReader, stream_events
-from starling.tools.admin.monitoring.hot import find_hot_spots
-from starling.tools.admin.monitoring.hot_output import json_text, print_report
-from starling.tools.admin.monitoring.timeline import EventFormatter, describe_event
-from starling.tools.admin.nodes.keyspace import database_sizes
-from starling.tools.admin.nodes.topology import Cluster, Member, read_view
-from starling.tools.admin.verbatim import CallCommand
-from starling.tools.output import out, print_data, print_error, say
+from starling.tools.lib.migration.transfer import BATCH_KEYS
+from starling.tools.lib.monitoring.events import TIMEOUT_S, EventReader, stream_events
+from starling.tools.lib.monitoring.hot import find_hot_spots
+from starling.tools.lib.monitoring.timeline import EventFormatter, describe_event
+from starling.tools.lib.nodes.keyspace import database_sizes
+from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
+from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
+from starling.tools.lib.nodes.topology import Cluster, Member, read_view
 
 app = typer.Typer()
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from typer.core import TyperCommand
 
-from starling.tools.admin.access import MissingPasswordError
+from starling.tools.lib.client.access import MissingPasswordError
 
 
 class VerbatimCommand(TyperCommand):

@@ -1,1 +1,1 @@
-"""`starling archive`: continuous backup. docs/reference/formats.md describes what it stores."""
+"""`starling archive`: continuous backup. docs/internals/archive.md describes its design."""

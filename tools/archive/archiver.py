@@ -10,29 +10,28 @@ from collections.abc import Callable
 from threading import Condition
 
 from starling.protocol.archiving import NodeState
-from starling.tools.admin.client import Address, AdminError
-from starling.tools.archive import segments
-from starling.tools.archive.catalog import show_time
 from starling.tools.archive.maintenance import Maintenance
 from starling.tools.archive.opening import open_archive
-from starling.tools.archive.points import (
+from starling.tools.archive.shards import Shards
+from starling.tools.archive.survey import Survey
+from starling.tools.archive.uploads import Uploads
+from starling.tools.archive.warning_log import WarningLog
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import IDLE_MS, now_ms, show_time
+from starling.tools.lib.archives.points import (
     NotRestorableError,
     ShardPoint,
     choose_shares,
     show_slots,
     stale_slots,
 )
-from starling.tools.archive.segments import Header
-from starling.tools.archive.shards import Shards
-from starling.tools.archive.survey import Survey, now_ms
-from starling.tools.archive.uploads import Uploads
-from starling.tools.archive.warning_log import WarningLog
-from starling.tools.backup import shared_state
-from starling.tools.backup.locations import Location
-from starling.tools.output import say
+from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.bulk.reading import shared_state
+from starling.tools.lib.client.connection import Address
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage.locations import Location
 
-IDLE_MS = 60_000
-"""An idle cluster gets a segment this often, which shows that the archiver was running."""
 _SEGMENT_BYTES = 32 << 20
 """So much data ends an interval early."""
 _READINGS_MAX = 6

@@ -17,17 +17,18 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 
 from starling.protocol.archiving import NodeState
-from starling.tools.admin.client import Access, Address, AdminError
-from starling.tools.archive import retention, segments
-from starling.tools.archive.catalog import Catalog
-from starling.tools.archive.points import Snapshot
-from starling.tools.archive.segments import Header
+from starling.tools.archive import retention
 from starling.tools.archive.snapshots import SnapshotJob, Snapshots, in_background
 from starling.tools.archive.stream import Stream
-from starling.tools.archive.survey import now_ms
 from starling.tools.archive.warning_log import WarningLog
-from starling.tools.backup.layout import Shard
-from starling.tools.backup.locations import Location
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import Catalog, now_ms
+from starling.tools.lib.archives.points import Snapshot
+from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.client.connection import Access, Address
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import Shard
+from starling.tools.lib.storage.locations import Location
 
 _DAY_MS = 86_400_000
 _CLEANING_MS_MAX, _FAILING_CLEANING_MS_MAX = 1_800_000, 30_000

@@ -14,13 +14,13 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from starling.protocol.archiving import NodeState
-from starling.tools.admin.client import AdminError
-from starling.tools.archive import segments
-from starling.tools.archive.catalog import BadObjectError, Catalog, read_identity
-from starling.tools.archive.segments import Header
-from starling.tools.backup import manifest
-from starling.tools.backup.locations import ARCHIVE_NAME, Location, exists
-from starling.tools.output import say
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import BadObjectError, Catalog, read_identity
+from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage import manifest
+from starling.tools.lib.storage.locations import ARCHIVE_NAME, Location, exists
 
 
 class Opened(NamedTuple):

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from starling.tools.archive import segments
-from starling.tools.archive.catalog import Catalog
-from starling.tools.archive.segments import Header
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.archives.segments import Header
 
 
 def boundary_at(catalog: Catalog, oldest_ms: int) -> Header | None:

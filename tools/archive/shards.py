@@ -6,12 +6,13 @@ from dataclasses import replace
 from threading import Condition
 
 from starling.protocol.archiving import NodeState
-from starling.tools.admin.client import Access, Address, AdminError, show
-from starling.tools.archive.points import ShardPoint, owners
-from starling.tools.archive.segments import Header, Piece
 from starling.tools.archive.stream import Stream
-from starling.tools.archive.survey import now_ms
 from starling.tools.archive.warning_log import WarningLog
+from starling.tools.lib.archives.catalog import now_ms
+from starling.tools.lib.archives.points import ShardPoint, owners
+from starling.tools.lib.archives.segments import Header, Piece
+from starling.tools.lib.client.connection import Access, Address, show
+from starling.tools.lib.errors import AdminError
 
 _FORGET_MS = 60_000
 """A stream without slots and without a primary is kept this long, since its node may be importing slots."""

@@ -13,17 +13,18 @@ from pathlib import Path
 from threading import Event, Thread
 from typing import NamedTuple, TypeVar
 
-from starling.tools.admin.client import Access, Address, AdminError, show
-from starling.tools.archive.points import Snapshot
-from starling.tools.archive.segments import snapshot_name
 from starling.tools.archive.stream import Stream
-from starling.tools.archive.survey import now_ms
-from starling.tools.backup.folder import BackupFolder, shard_file_name
-from starling.tools.backup.layout import Shard
-from starling.tools.backup.locations import Location
-from starling.tools.backup.rdb_file import RdbFile
-from starling.tools.backup.shard_copy import CancelledError, ShardCopy
-from starling.tools.backup.temporary import temporary_space
+from starling.tools.lib.archives.catalog import now_ms
+from starling.tools.lib.archives.points import Snapshot
+from starling.tools.lib.archives.segments import snapshot_name
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.bulk.reading.shard_copy import CancelledError, ShardCopy
+from starling.tools.lib.client.connection import Access, Address, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.lib.nodes.layout import Shard
+from starling.tools.lib.storage.folder import BackupFolder, shard_file_name
+from starling.tools.lib.storage.locations import Location
 
 _T = TypeVar("_T")
 _RETRY_S = 1.0

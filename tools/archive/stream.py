@@ -10,10 +10,11 @@ from threading import Condition, Event, Thread
 
 from starling.protocol.archiving import NodeState
 from starling.protocol.gossip import slotset
-from starling.tools.admin.client import Access, Address, AdminError, UnreachableError, show
-from starling.tools.archive.points import ShardPoint, Snapshot
-from starling.tools.archive.segments import Piece
-from starling.tools.backup.snapshot import Position, SnapshotConnection
+from starling.tools.lib.archives.points import ShardPoint, Snapshot
+from starling.tools.lib.archives.segments import Piece
+from starling.tools.lib.bulk.reading.snapshot import Position, SnapshotConnection
+from starling.tools.lib.client.connection import Access, Address, UnreachableError, show
+from starling.tools.lib.errors import AdminError
 
 BUFFER_BYTES_MAX = 64 << 20
 """Beyond this, a stream is no longer read, and the node's output buffer limit applies."""

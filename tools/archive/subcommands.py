@@ -13,11 +13,12 @@ from typing import Annotated
 
 import typer
 
-from starling.tools.admin.access import with_access
-from starling.tools.admin.client import Access, AdminError, Client, ServerError, parse_address
-from starling.tools.admin.common.interrupts import sigterm_as_interrupt, stop_requests
-from starling.tools.admin.common.units import first_few
-from starling.tools.output import print_data, say
+from starling.tools.lib.client.access import with_access
+from starling.tools.lib.client.connection import Access, Client, ServerError, parse_address
+from starling.tools.lib.console.interrupts import sigterm_as_interrupt, stop_requests
+from starling.tools.lib.console.output import print_data, say
+from starling.tools.lib.console.units import first_few
+from starling.tools.lib.errors import AdminError
 
 archive = typer.Typer(no_args_is_help=True, help="Back up continuously, for a restore to any second.")
 app = typer.Typer()
@@ -55,11 +56,11 @@ def run(
     access: Access,
 ) -> None:
     """Record the writes of a cluster or server until stopped. A restart continues the archive."""
-    from starling.tools.admin.settings.servers import member_address
     from starling.tools.archive.archiver import Archiver
     from starling.tools.archive.survey import Survey
-    from starling.tools.backup.layout import Nodes
-    from starling.tools.backup.locations import open_location
+    from starling.tools.lib.nodes.layout import Nodes
+    from starling.tools.lib.settings.servers import member_address
+    from starling.tools.lib.storage.locations import open_location
 
     keep_ms, interval_ms = _duration_ms("--keep", keep), _duration_ms("--interval", interval)
     if interval_ms not in _INTERVAL_MS or keep_ms < _KEEP_MS_MIN:
@@ -86,9 +87,9 @@ def list_(
     as_json: Annotated[bool, typer.Option("--json", help="Print the periods as JSON.")] = False,
 ) -> None:
     """Show the times that can be restored. Gaps and sharp drops in the number of keys are marked."""
-    from starling.tools.archive.catalog import Catalog
     from starling.tools.archive.timeline import show_timeline, timeline
-    from starling.tools.backup.locations import open_location
+    from starling.tools.lib.archives.catalog import Catalog
+    from starling.tools.lib.storage.locations import open_location
 
     with _storage_errors(place):
         catalog = Catalog(open_location(place))
@@ -101,10 +102,10 @@ def list_(
 @archive.command("verify")
 def verify(place: LocationText) -> None:
     """Check every object, and replay each shard. Exits with code 1 if anything is damaged or missing."""
-    from starling.tools.archive.catalog import Catalog
     from starling.tools.archive.timeline import show_timeline
     from starling.tools.archive.verification import find_faults
-    from starling.tools.backup.locations import open_location
+    from starling.tools.lib.archives.catalog import Catalog
+    from starling.tools.lib.storage.locations import open_location
 
     with _storage_errors(place), sigterm_as_interrupt():
         catalog = Catalog(open_location(place))

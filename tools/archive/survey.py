@@ -10,19 +10,16 @@ from contextlib import suppress
 from ipaddress import ip_address
 
 from starling.protocol.archiving import POINT_OPTION, NodeState
-from starling.tools.admin.client import Address, AdminError, Client, Clients, ServerError, config, show
-from starling.tools.admin.settings.state import Entries
-from starling.tools.backup import shared_state
-from starling.tools.backup.layout import Nodes
-from starling.tools.output import say
+from starling.tools.lib.bulk.reading import shared_state
+from starling.tools.lib.client.connection import Address, Client, Clients, ServerError, config, show
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.settings.state import Entries
 
 _ANSWER_S = 0.5
 """A node that takes longer is left out, so that a hung one does not delay the points of the others."""
 _THREADS_MAX = 256
-
-
-def now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 def _installation(client: Client) -> str:

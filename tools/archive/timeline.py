@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from starling.tools.admin.common.units import counted, show_bytes
-from starling.tools.archive import segments
-from starling.tools.archive.catalog import BadObjectError, Catalog, Span, show_time
-from starling.tools.archive.points import choose_shares, show_slots, stale_slots
-from starling.tools.output import say
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import BadObjectError, Catalog, Span, show_time
+from starling.tools.lib.archives.points import choose_shares, show_slots, stale_slots
+from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted, show_bytes
 
 
 def timeline(catalog: Catalog) -> list[dict[str, str]]:

@@ -10,10 +10,10 @@ from collections import deque
 from collections.abc import Callable
 from threading import Condition, Event, Thread
 
-from starling.tools.admin.client import AdminError
-from starling.tools.backup.locations import Location
-from starling.tools.backup.spool import Spool
-from starling.tools.backup.temporary import temporary_space
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.spool import Spool
+from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.lib.storage.locations import Location
 
 SPOOL_BYTES_MAX = 1 << 30
 _RETRY_S = 0.5

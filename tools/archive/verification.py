@@ -7,12 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from starling.tools.archive import segments
-from starling.tools.archive.catalog import BadObjectError, Catalog
-from starling.tools.archive.points import ShardPoint, Snapshot, choose_shares
-from starling.tools.archive.replay import download, read_segments, replayed
-from starling.tools.backup.progress import Stage
-from starling.tools.output import out
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import BadObjectError, Catalog
+from starling.tools.lib.archives.points import ShardPoint, Snapshot, choose_shares
+from starling.tools.lib.archives.replay import download, read_segments, replayed
+from starling.tools.lib.console.output import out
+from starling.tools.lib.console.stages import Stage
 
 
 class _Arrival(NamedTuple):

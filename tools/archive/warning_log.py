@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from starling.tools.archive.catalog import show_time
-from starling.tools.archive.survey import now_ms
-from starling.tools.output import say
+from starling.tools.lib.archives.catalog import now_ms, show_time
+from starling.tools.lib.console.output import say
 
 
 class WarningLog:

@@ -1,1 +1,1 @@
-"""`starling backup` and `starling restore`, which work with Starling, Redis and Valkey."""
+"""`starling backup`, which works with Starling, Redis and Valkey."""

@@ -23,26 +23,27 @@ from rich.filesize import decimal
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
-from starling.tools.admin.client import Address, AdminError, ServerError, show
-from starling.tools.admin.common.interrupts import signals_deferred
-from starling.tools.admin.common.slots import ranges, show_ranges
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
-from starling.tools.admin.settings.copying import count_entries
-from starling.tools.admin.settings.state import Entries
-from starling.tools.backup import shared_state
-from starling.tools.backup.folder import BackupFolder, shard_file_name
-from starling.tools.backup.layout import Layout, Nodes
-from starling.tools.backup.locations import is_url, open_location
-from starling.tools.backup.manifest import SHARED_NAME, Manifest, ShardEntry
-from starling.tools.backup.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
-from starling.tools.backup.progress import Findings, Stage
-from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError
-from starling.tools.backup.redis_indexes import RedisIndexes
-from starling.tools.backup.remote import uploading
-from starling.tools.backup.shard_copy import ShardCopy
-from starling.tools.backup.temporary import TemporarySpaceError
-from starling.tools.output import out, say
+from starling.tools.lib.bulk.indexes.redisearch import RedisIndexes
+from starling.tools.lib.bulk.reading import shared_state
+from starling.tools.lib.bulk.reading.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile, UnreadableFileError
+from starling.tools.lib.bulk.reading.shard_copy import ShardCopy
+from starling.tools.lib.client.connection import Address, ServerError, show
+from starling.tools.lib.console.interrupts import signals_deferred
+from starling.tools.lib.console.output import out, say
+from starling.tools.lib.console.stages import Findings, Stage
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.temporary import TemporarySpaceError
+from starling.tools.lib.nodes.layout import Layout, Nodes
+from starling.tools.lib.nodes.retry import UnstableClusterError, is_transient
+from starling.tools.lib.nodes.slots import ranges, show_ranges
+from starling.tools.lib.settings.copying import count_entries
+from starling.tools.lib.settings.state import Entries
+from starling.tools.lib.storage.folder import BackupFolder, shard_file_name
+from starling.tools.lib.storage.locations import is_url, open_location
+from starling.tools.lib.storage.manifest import SHARED_NAME, Manifest, ShardEntry
+from starling.tools.lib.storage.remote import uploading
 
 _POLL_S = 0.02
 _RETRY_PAUSE_S = 0.5

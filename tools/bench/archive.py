@@ -13,10 +13,6 @@ from pathlib import Path
 import psutil
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.archive.catalog import Catalog
-from starling.tools.backup.locations import Folder
 from starling.tools.bench.load import Load, fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
@@ -28,7 +24,11 @@ from starling.tools.bench.servers import (
     server_folder,
     start_replica,
 )
-from starling.tools.up.local import HOST
+from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.storage.locations import Folder
 
 _CLI = (STARLING.command[0], "-P", *STARLING.command[1:-1])
 _SETS = Load("", ["SET", "key:__rand_int__", secrets.token_hex(50)], 0, pipeline=16)

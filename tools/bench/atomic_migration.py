@@ -16,16 +16,6 @@ from threading import Event
 import psutil
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError, Client, ServerError, info, parse_address
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info
-from starling.tools.admin.migration.migrations import (
-    Dialect,
-    Outcome,
-    common_dialect,
-    find_migration,
-    start_migration,
-)
 from starling.tools.bench.load import fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
@@ -38,7 +28,18 @@ from starling.tools.bench.servers import (
     running,
 )
 from starling.tools.bench.workloads.peers import with_newest_redis
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, ServerError, info, parse_address
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.nodes.migrations import (
+    Dialect,
+    Outcome,
+    common_dialect,
+    find_migration,
+    start_migration,
+)
+from starling.tools.lib.nodes.topology import cluster_info
 
 SLOTS = 4096
 KEYS = 250_000

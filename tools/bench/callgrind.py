@@ -12,8 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.servers import Program
+from starling.tools.lib.errors import AdminError
 
 TIMEOUT_S = 300.0
 _ENV = ("env", "--block-signal=VTALRM", "PYTHONHASHSEED=0")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import repeat
 from typing import Final
 
-from starling.tools.admin.client import Client
 from starling.tools.bench.load import KEYS, Load, fill, fill_by, fill_strings
 from starling.tools.bench.results import Plan, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import RunningServer, running
+from starling.tools.lib.client.connection import Client
 
 COMMANDS: Final = {
     "PING": "PING",

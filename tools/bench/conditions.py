@@ -13,12 +13,12 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from starling.tools.admin.client import info
 from starling.tools.bench.load import CLIENTS, KEYS, Load, fill_strings
 from starling.tools.bench.results import Plan, Rows, run_rounds
 from starling.tools.bench.servers import CLUSTER, RunningServer, form_cluster, running, start_replica
-from starling.tools.up.ports import free_port
-from starling.tools.up.tls import TlsFiles, tls_files
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.tls import TlsFiles, tls_files
 
 _DATA_BYTES = 10_000_000
 _USER = ("bench", "secret")

@@ -8,17 +8,18 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.servers import (
     WAIT_TIMEOUT_S,
     Program,
     started,
     unsharded_options,
 )
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from starling.tools.testing.node import Node
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
 
 _NAME = "mymaster"
 _IGNORING_SIGXFSZ = ("sh", "-c", 'trap "" XFSZ; exec "$@"', "sh")

@@ -9,11 +9,12 @@ from dataclasses import replace
 from itertools import count
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.admin.nodes.topology import Cluster
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster, wait_until_ready
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.nodes.topology import Cluster
 
 NODE_TIMEOUT_MS = 1000
 ROUNDS_MAX = 3

@@ -9,11 +9,11 @@ from dataclasses import replace
 from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.load import TIMEOUT_S, Load
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import LOAD_CORE, RunningServer, running
-from starling.tools.up.processes import environment
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import environment
 
 REQUESTS = {"SET": ("SET", "key", "abc"), "GET": ("GET", "key")}
 DURATION_FACTOR = 2

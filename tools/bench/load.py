@@ -9,9 +9,10 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from itertools import chain, islice
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.bench.results import Reading
 from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s
+from starling.tools.lib.client.connection import Arg, Client
+from starling.tools.lib.errors import AdminError
 
 CLIENTS = 50
 KEYS = 100_000

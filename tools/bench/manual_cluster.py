@@ -11,15 +11,17 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from statistics import median
 
-from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.common.slots import even_shares
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import form, own_view
-from starling.tools.admin.migration.plan import Assignment
 from starling.tools.bench.failover import seconds_until_write
 from starling.tools.bench.results import Plan, Reading, Rows, alternate, row_of, run_rounds
 from starling.tools.bench.servers import CLUSTER, WAIT_TIMEOUT_S, Program, aof_rewrite, cpu_s, started
 from starling.tools.bench.slots import redis_cli_cluster
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.members.form import form
+from starling.tools.lib.migration.plan import Assignment
+from starling.tools.lib.nodes.slots import even_shares
+from starling.tools.lib.nodes.topology import own_view
 from starling.tools.testing.health import fetch_view, health_problems
 from starling.tools.testing.node import Node
 

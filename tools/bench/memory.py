@@ -10,10 +10,10 @@ from functools import partial
 import psutil
 
 from starling.cluster.node.os.system import proportional_bytes
-from starling.tools.admin.client import Client
 from starling.tools.bench.load import TIMEOUT_S, fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program, running
+from starling.tools.lib.client.connection import Client
 
 _FIVE = range(5)
 

@@ -12,12 +12,13 @@ from functools import partial
 from itertools import cycle, product
 
 from starling.cluster.node.os.system import limit_file_size
-from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.bench.deployments import Machine, deployment
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program
 from starling.tools.bench.workloads.peers import with_newest_redis
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import Arg, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 
 TIMEOUT_MS = 5000
 """cluster-node-timeout, down-after-milliseconds and busy-reply-threshold."""

@@ -8,7 +8,6 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import plot, records
 from starling.tools.bench.labels import label
 from starling.tools.bench.markdown import comparison
@@ -16,6 +15,7 @@ from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
 from starling.tools.bench.sections import PUBLISHED, SECTIONS
 from starling.tools.bench.workloads import overview, sections
 from starling.tools.bench.write_acks import ASYNC_TITLE, TITLE
+from starling.tools.lib.errors import AdminError
 
 MARKERS = {
     BENCHMARK: ("<!-- figures: written by starling bench --write -->", "<!-- end of figures -->"),

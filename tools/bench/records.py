@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.table import Cells
+from starling.tools.lib.errors import AdminError
 
 BENCHMARK, WORKLOADS = "benchmark", "workloads"
 """The two suites: `starling bench` and `starling bench --workloads`."""

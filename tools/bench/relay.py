@@ -12,8 +12,6 @@ from typing import NamedTuple
 import psutil
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import KEYS, PIPELINED_FACTOR, PIPELINES, Load, fill_strings
 from starling.tools.bench.results import TIMES, Plan, Row, Rows, alternate, row_of
 from starling.tools.bench.servers import (
@@ -28,9 +26,12 @@ from starling.tools.bench.servers import (
     unsharded_options,
     wait_until_ready,
 )
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import start_detached
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import start_detached
 
 _REQUESTS_PER_S = 300_000
 """Converts a plan's seconds to requests. A run must be long, because CPU time is counted in ticks."""

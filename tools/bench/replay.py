@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from starling.tools.admin.client import AdminError, config
 from starling.tools.bench.load import TIMEOUT_S, Load
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
@@ -21,6 +20,8 @@ from starling.tools.bench.servers import (
     form_cluster,
     running,
 )
+from starling.tools.lib.client.connection import config
+from starling.tools.lib.errors import AdminError
 
 _AOF = ("--appendonly", "yes", "--auto-aof-rewrite-percentage", "0")
 _SET = ("SET", "key:__rand_int__", "x" * 100)

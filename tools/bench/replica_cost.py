@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 
-from starling.tools.admin.client import info
 from starling.tools.bench.load import TIMEOUT_S, Load
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import RunningServer, cpu_s, running, start_replica
+from starling.tools.lib.client.connection import info
 
 TITLE = "SET, pipeline 16: CPU time on the replica"
 ID = "SET, 16 at a time: the replica's work"

@@ -12,15 +12,16 @@ from functools import partial
 from itertools import cycle
 from threading import Event, Thread
 
-from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.deployments import Machine, deployment, when_ready
 from starling.tools.bench.outages import TIMEOUT_MS
 from starling.tools.bench.results import COUNT, Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program, error_of, rewrite_aofs
 from starling.tools.bench.workloads.peers import with_newest_redis
+from starling.tools.lib.client.connection import Client, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 from starling.tools.testing.node import Node
-from starling.tools.up.local import HOST
 
 RESTARTS = {
     "replica stopped": (signal.SIGTERM, (1,)),

@@ -12,8 +12,8 @@ from pathlib import Path
 from statistics import median
 from typing import Protocol, TypeAlias, TypeVar
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.servers import BUILDS, STARLING, Program
+from starling.tools.lib.errors import AdminError
 
 
 @dataclass(frozen=True)

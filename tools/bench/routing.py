@@ -10,8 +10,6 @@ from typing import NamedTuple
 import psutil
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import KEYS, PIPELINED_FACTOR, Load, fill_strings
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
@@ -23,9 +21,12 @@ from starling.tools.bench.servers import (
     running,
     server_folder,
 )
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import start_detached
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import start_detached
 
 _SHARDS = 3
 _KEY = "key:__rand_int__"

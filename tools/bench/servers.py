@@ -14,19 +14,20 @@ import psutil
 
 from starling.cluster.node.os.system import pinned_to
 from starling.hot_path import VARIABLE
-from starling.tools.admin.client import NO_AUTH, AdminError, Arg, Client, as_dict, info
-from starling.tools.admin.common.slots import even_shares
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import form, link_is_up
-from starling.tools.admin.migration.plan import Assignment
+from starling.tools.lib.client.connection import NO_AUTH, Arg, Client, as_dict, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout
+from starling.tools.lib.local.node_dir import NodeDir
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.members.form import form, link_is_up
+from starling.tools.lib.migration.plan import Assignment
+from starling.tools.lib.nodes.slots import even_shares
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import fetch_view
 from starling.tools.testing.node import Node
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.node_dir import NodeDir
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
 
 SERVER_CORE, LOAD_CORE = 0, 1
 WAIT_TIMEOUT_S = 30.0

@@ -13,17 +13,17 @@ from contextlib import closing
 from functools import partial
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.progress import SilentProgress
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.migration import plan as plans
-from starling.tools.admin.migration.move import move_slots
-from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.bench.load import TIMEOUT_S, fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.progress import SilentProgress
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.check import check
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.migration import plan as plans
+from starling.tools.lib.migration.move import move_slots
+from starling.tools.lib.nodes.topology import Cluster, Member
 
 SLOTS = 200
 KEYS = 100_000

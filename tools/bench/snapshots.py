@@ -6,14 +6,14 @@ import time
 from collections.abc import Callable
 from random import Random
 
-from starling.tools.admin.client import info
-from starling.tools.admin.members.form import link_is_up
 from starling.tools.bench.load import TIMEOUT_S, fill
 from starling.tools.bench.memory import pss_bytes
 from starling.tools.bench.probe import probed
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program, RunningServer, cpu_s, running
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.members.form import link_is_up
 
 VALUE_BYTES = 100
 ENTRY_BYTES = 1000

@@ -7,9 +7,9 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, Program, cpu_s, started
+from starling.tools.lib.errors import AdminError
 from starling.tools.testing.node import Node
 
 ROUNDS_FACTOR = 3

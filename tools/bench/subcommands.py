@@ -14,7 +14,6 @@ from typing import Annotated
 import typer
 
 from starling.hot_path import IS_COMPILED
-from starling.tools.admin.common.interrupts import interrupted_once
 from starling.tools.bench import page, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.records import BENCHMARK, Record, record
@@ -25,8 +24,9 @@ from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_s
 from starling.tools.bench.workloads.peers import newest_peers
 from starling.tools.bench.workloads.run import default_plan, run_workloads, sections_with
 from starling.tools.bench.workloads.sections import WORKLOADS
-from starling.tools.drawing import require_matplotlib
-from starling.tools.output import say
+from starling.tools.lib.console.drawing import require_matplotlib
+from starling.tools.lib.console.interrupts import interrupted_once
+from starling.tools.lib.console.output import say
 
 app = typer.Typer()
 

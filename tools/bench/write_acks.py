@@ -12,8 +12,6 @@ from typing import cast
 import uvloop
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import CLIENTS
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
@@ -27,7 +25,9 @@ from starling.tools.bench.servers import (
     form_cluster,
     running,
 )
-from starling.tools.up.local import HOST
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 
 TITLE = "SET, acknowledged by a replica"
 ID = "SET, answered when a replica has it"

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from starling.tools.chaos.workload import MOVING_SLOTS
-from starling.tools.sim.recording import tag_of
+from starling.tools.faults.workload import MOVING_SLOTS
+from starling.tools.lib.histories.recording import tag_of
 
 _KEYS = 1000
 _UNSHARDED_NODES = 4

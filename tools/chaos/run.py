@@ -9,10 +9,10 @@ from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from starling.tools.admin.client import AdminError
-from starling.tools.chaos.player import CompletedFailover, Player
-from starling.tools.chaos.scenario import HEAL, RESHARDS, WAIT_STABLE, Step
-from starling.tools.chaos.workload import Workload
+from starling.tools.faults.player import CompletedFailover, Player
+from starling.tools.faults.scenario import HEAL, RESHARDS, WAIT_STABLE, Step
+from starling.tools.faults.workload import Workload
+from starling.tools.lib.errors import AdminError
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
 

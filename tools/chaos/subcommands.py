@@ -17,19 +17,20 @@ from typing import Annotated, Any
 
 import typer
 
-from starling.tools.admin.access import login_of, with_access
-from starling.tools.admin.client import Access, AdminError, parse_address
-from starling.tools.admin.nodes.replicas import in_sync_replicas
-from starling.tools.chaos.page import read_page
 from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run
-from starling.tools.chaos.scenario import Step, read_scenario, read_scenario_file, rounds_of
-from starling.tools.output import say
+from starling.tools.faults.page import read_page
+from starling.tools.faults.scenario import Step, read_scenario, read_scenario_file, rounds_of
+from starling.tools.lib.client.access import login_of, with_access
+from starling.tools.lib.client.connection import Access, parse_address
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.unsharded import REPLICAS_MIN
+from starling.tools.lib.nodes.replicas import in_sync_replicas
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.network import NETWORK_FAULTS, NO_NETWORK_FAULTS, has_own_addresses
 from starling.tools.testing.options import Options
 from starling.tools.testing.running import RunningCluster
-from starling.tools.up.unsharded import REPLICAS_MIN
 
 app = typer.Typer()
 

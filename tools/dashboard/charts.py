@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from starling.tools.live.rows import NodeRow
+from starling.tools.lib.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5

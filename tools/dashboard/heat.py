@@ -9,11 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.slots import SLOT_COUNT
-from starling.tools.admin.nodes.slot_usage import SlotStats, growth, measured_bytes, slot_stats
-from starling.tools.admin.nodes.topology import Member
-from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.nodes.slot_usage import SlotStats, growth, measured_bytes, slot_stats
+from starling.tools.lib.nodes.slots import SLOT_COUNT
+from starling.tools.lib.nodes.topology import Member
 
 SLOTS_PER_SEGMENT = 64
 METRICS = {"keys": "key-count", "memory": "memory-bytes", "load": "cpu-usec"}

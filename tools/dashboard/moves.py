@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import Client
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.migration.migrations import Dialect, SlotMigration, dialect_of, running_migrations
-from starling.tools.admin.monitoring.timeline import MERGE_WINDOW_MS, ClusterEvent
-from starling.tools.admin.nodes.topology import parse_nodes
-from starling.tools.live.monitor import NodeStatus
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.live.monitor import NodeStatus
+from starling.tools.lib.monitoring.timeline import MERGE_WINDOW_MS, ClusterEvent
+from starling.tools.lib.nodes.migrations import Dialect, SlotMigration, dialect_of, running_migrations
+from starling.tools.lib.nodes.slots import ranges
+from starling.tools.lib.nodes.topology import parse_nodes
 
 _MEMBERS_MAX = 200
 """Clusters with more nodes than this are not polled for slot migrations. A node reports its migrating slots

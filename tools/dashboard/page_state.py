@@ -8,19 +8,19 @@ from dataclasses import asdict
 from itertools import chain
 from typing import Any
 
-from starling.tools.admin.client import Address, Client, show
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.monitoring.timeline import describe_event
-from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
+from starling.tools.dashboard.play.api import Play
 from starling.tools.dashboard.rumors import Rumors
 from starling.tools.dashboard.unsharded import UnshardedTables
-from starling.tools.live.autopilot import summarize
-from starling.tools.live.monitor import ClusterMonitor, NodeStatus
-from starling.tools.live.names import names_in_text, short_names
-from starling.tools.live.rows import NodeRow, address_sort_key, rows_of
-from starling.tools.play.api import Play
+from starling.tools.lib.client.connection import Address, Client, show
+from starling.tools.lib.live.autopilot import summarize
+from starling.tools.lib.live.monitor import ClusterMonitor, NodeStatus
+from starling.tools.lib.live.names import names_in_text, short_names
+from starling.tools.lib.live.rows import NodeRow, address_sort_key, rows_of
+from starling.tools.lib.monitoring.timeline import describe_event
+from starling.tools.lib.nodes.slots import ranges
+from starling.tools.lib.nodes.topology import Member
 
 _EVENTS_SHOWN = 50
 

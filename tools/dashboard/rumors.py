@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
-from starling.tools.admin.client import Address, Client, ServerError
-from starling.tools.admin.nodes.topology import Member
-from starling.tools.live.monitor import NodeStatus
+from starling.tools.lib.client.connection import Address, Client, ServerError
+from starling.tools.lib.live.monitor import NodeStatus
+from starling.tools.lib.nodes.topology import Member
 
 _KEPT = 500
 """How many rumors (gossip updates) the dashboard remembers. This is more than the nodes report in one poll. A

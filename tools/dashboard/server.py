@@ -27,9 +27,9 @@ from importlib import resources
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.feed import Feed
-from starling.tools.play.api import Play
+from starling.tools.dashboard.play.api import Play
+from starling.tools.lib.errors import AdminError
 
 HOST = "127.0.0.1"
 _HOSTS = {"127.0.0.1", "localhost", "::1"}

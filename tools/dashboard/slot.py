@@ -8,10 +8,11 @@ from contextlib import closing
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.common.slots import SLOT_COUNT
-from starling.tools.admin.nodes.slot_usage import measured_bytes
-from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.nodes.slot_usage import measured_bytes
+from starling.tools.lib.nodes.slots import SLOT_COUNT
 
 _KEYS_MAX = 100
 _SHOWN_MAX = 10

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from starling.tools.admin.access import with_access
-from starling.tools.admin.client import Access, Address, AdminError, Client, parse_address
-from starling.tools.output import say
+from starling.tools.lib.client.access import with_access
+from starling.tools.lib.client.connection import Access, Address, Client, parse_address
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
 
 if TYPE_CHECKING:
-    from starling.tools.play.api import Play
+    from starling.tools.dashboard.play.api import Play
 
 app = typer.Typer()
 
@@ -54,7 +55,7 @@ def dashboard(
         _serve(port, entry, access, None)
         return
     # Import here, so that the other subcommands do not pay for loading it.
-    from starling.tools.play.session import play_session
+    from starling.tools.dashboard.play.session import play_session
 
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -69,7 +70,7 @@ def _serve(port: int, entry: Address, access: Access, play: Play | None) -> None
     from starling.tools.dashboard.page_state import PageState
     from starling.tools.dashboard.server import PageServer
     from starling.tools.dashboard.slot import inspect_slot
-    from starling.tools.live.monitor import TIMEOUT_S
+    from starling.tools.lib.live.monitor import TIMEOUT_S
 
     page_state = PageState(entry, lambda address: Client(address, access, timeout_s=TIMEOUT_S), play)
     monitor = page_state.monitor

@@ -6,8 +6,8 @@ import re
 from contextlib import suppress
 from typing import Any
 
-from starling.tools.admin.client import Address, Client, ServerError
-from starling.tools.live.monitor import ClusterMonitor, NodeStatus
+from starling.tools.lib.client.connection import Address, Client, ServerError
+from starling.tools.lib.live.monitor import ClusterMonitor, NodeStatus
 
 _PORTS = {"standalone": "standalone", "standalone-replica": "reads", "sentinel": "Sentinel"}
 """The label of each kind of client port, by the start of its directives."""

@@ -5,17 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from starling.cluster.commands.cluster.importing import COMPLETE, COPYING
-from starling.tools.admin.client import AdminError, config, info, key_count, show
-from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.importing.command_usage import usage_warnings
 from starling.tools.importing.proof import Proof
 from starling.tools.importing.source import Source
 from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import has_unmet_limit
-from starling.tools.output import say
+from starling.tools.lib.client.connection import config, info, key_count, show
+from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.replicas import shortage
+from starling.tools.lib.nodes.slots import show_ranges
 
 BY_HAND = "See 'Choosing a side by hand' in docs/reference/import.md"
 _SIGNS_OF_DATA = ("aof_enabled", "rdb_changes_since_last_save", "rdb_saves", "rdb_last_load_keys_loaded")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from starling.tools.admin.client import Client, ServerError
-from starling.tools.admin.common.units import counted
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.console.units import counted
 
 _BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel", "_ft.")
 _OUR_OWN = ("ft.syndump", "ft.config")

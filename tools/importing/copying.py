@@ -12,25 +12,26 @@ from rich.filesize import decimal
 
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
-from starling.tools.admin.client import AdminError, Client, info, show
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.nodes.preflight import DeniedError, denials, require_size
-from starling.tools.backup.feed import Feed
-from starling.tools.backup.indexes import Requests, accepted, leave_out
-from starling.tools.backup.inputs import InputFile, Inputs
-from starling.tools.backup.passes import Passes
-from starling.tools.backup.progress import Stage
-from starling.tools.backup.redis_indexes import RedisIndexes
-from starling.tools.backup.snapshot import Position
-from starling.tools.backup.survey import Survey
-from starling.tools.backup.target import Target
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.options import ImportOptions
 from starling.tools.importing.routing import SELECT_ONE, StreamRouter
 from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
-from starling.tools.output import out, say
+from starling.tools.lib.bulk.indexes.definitions import Requests, accepted, leave_out
+from starling.tools.lib.bulk.indexes.redisearch import RedisIndexes
+from starling.tools.lib.bulk.reading.feed import Feed
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.snapshot import Position
+from starling.tools.lib.bulk.writing.passes import Passes
+from starling.tools.lib.bulk.writing.survey import Survey
+from starling.tools.lib.bulk.writing.target import Target
+from starling.tools.lib.client.connection import Client, info, show
+from starling.tools.lib.console.output import out, say
+from starling.tools.lib.console.stages import Stage
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.preflight import DeniedError, denials, require_size
 
 _CAUGHT_UP_S = 0.2
 _ROUNDS_WITHOUT_GAIN = 10

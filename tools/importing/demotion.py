@@ -9,10 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from starling.tools.admin.client import (
+from starling.tools.importing.one_server import RULES, OneServer
+from starling.tools.importing.permissions import require_none_denied, source_denials
+from starling.tools.importing.sentinels import QUORUM_RAISE, Sentinels
+from starling.tools.importing.source import SourceUnavailableError, primary_of
+from starling.tools.importing.target import ImportTarget
+from starling.tools.lib.bulk.writing import functions
+from starling.tools.lib.client.connection import (
     Access,
     Address,
-    AdminError,
     Client,
     ServerError,
     config,
@@ -20,17 +25,12 @@ from starling.tools.admin.client import (
     is_loopback,
     show,
 )
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.migration.saving import await_save
-from starling.tools.admin.settings.rewriting import rewrite_obstacle, save_config
-from starling.tools.backup import functions
-from starling.tools.importing.one_server import RULES, OneServer
-from starling.tools.importing.permissions import require_none_denied, source_denials
-from starling.tools.importing.sentinels import QUORUM_RAISE, Sentinels
-from starling.tools.importing.source import SourceUnavailableError, primary_of
-from starling.tools.importing.target import ImportTarget
-from starling.tools.output import say
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.saving import await_save
+from starling.tools.lib.settings.rewriting import rewrite_obstacle, save_config
 
 PAUSE_MS = 3000
 """The longest pause of the source's writes, which they wait out if the tool is killed."""

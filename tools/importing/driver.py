@@ -8,13 +8,6 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 
-from starling.tools.admin.client import AdminError, info, key_count, show
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.migration import retry
-from starling.tools.admin.settings.state import DIRECTIVE, USER
-from starling.tools.backup.index_builds import await_builds, describe_builds, running_builds
-from starling.tools.backup.snapshot import Position
 from starling.tools.importing import checks
 from starling.tools.importing.copying import Copy, Snapshots, timed
 from starling.tools.importing.options import ImportOptions
@@ -26,7 +19,15 @@ from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import ReplicaLagError, Writers
-from starling.tools.output import say
+from starling.tools.lib.bulk.indexes.builds import await_builds, describe_builds, running_builds
+from starling.tools.lib.bulk.reading.snapshot import Position
+from starling.tools.lib.client.connection import info, key_count, show
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes import retry
+from starling.tools.lib.settings.state import DIRECTIVE, USER
 
 _SOURCE_FAILURES_MAX = 10
 _ATTEMPTS = 5

@@ -6,9 +6,6 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
-from starling.tools.admin.client import Access, Address, AdminError, Client, as_dict, info, show
-from starling.tools.admin.nodes.identity import ReplicationIdentity
-from starling.tools.admin.settings.servers import member_address
 from starling.tools.importing.demotion import Demotion
 from starling.tools.importing.one_server import RULES, OneServer
 from starling.tools.importing.options import ImportOptions
@@ -18,6 +15,10 @@ from starling.tools.importing.source_shards import SourceShards
 from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import WriteLimit
+from starling.tools.lib.client.connection import Access, Address, Client, as_dict, info, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.identity import ReplicationIdentity
+from starling.tools.lib.settings.servers import member_address
 
 
 @contextmanager

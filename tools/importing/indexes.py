@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from starling.protocol.search_definitions import NO_DEFINITIONS, Definitions
-from starling.tools.admin.client import AdminError
-from starling.tools.backup.indexes import Requests, describe_refusal, is_unknown_index, leave_out
 from starling.tools.importing.writer import Writers
+from starling.tools.lib.bulk.indexes.definitions import (
+    Requests,
+    describe_refusal,
+    is_unknown_index,
+    leave_out,
+)
+from starling.tools.lib.errors import AdminError
 
 _ALREADY_APPLIED = ("already exists", "duplicate field", "alias does not exist")
 """FT.INFO is read after the snapshot, so the stream can repeat a change that it has shown."""

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from starling.tools.admin.client import Access, Address, AdminError, info, show
-from starling.tools.admin.nodes.replicas import listed_replicas
-from starling.tools.backup.layout import ALL_SLOTS
 from starling.tools.importing.checks import BY_HAND
 from starling.tools.importing.source import Source, primary_of
+from starling.tools.lib.client.connection import Access, Address, info, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import ALL_SLOTS
+from starling.tools.lib.nodes.replicas import listed_replicas
 
 RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.tools.admin.client import Address
+from starling.tools.lib.client.connection import Address
 
 
 @dataclass(frozen=True)

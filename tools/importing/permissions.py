@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, show
-from starling.tools.admin.nodes.preflight import Denial, denials
-from starling.tools.advice import with_own_flags
-from starling.tools.backup.snapshot import EXPORT_ADVICE
+from starling.tools.lib.bulk.reading.snapshot import EXPORT_ADVICE
+from starling.tools.lib.client.connection import Access, Address, Client, ServerError, show
+from starling.tools.lib.console.advice import with_own_flags
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.preflight import Denial, denials
 
 _ADMIN = ("@all", "@admin", "@slow", "@dangerous")
 _CATEGORIES = {"CONFIG SET": _ADMIN, "REPLICAOF": _ADMIN, "CLIENT PAUSE": (*_ADMIN, "@connection")}

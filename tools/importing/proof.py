@@ -12,9 +12,9 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from starling.tools.admin.client import Client, ServerError, info
-from starling.tools.admin.settings.state import read_shared_status
 from starling.tools.importing.source import Source
+from starling.tools.lib.client.connection import Client, ServerError, info
+from starling.tools.lib.settings.state import read_shared_status
 
 COPYING_AGAIN = "The source may have taken writes since an earlier run made its copy, so it is copied again."
 _FIELDS = ("run_id", "master_replid", "cmdstat_config|set")

@@ -7,9 +7,9 @@ import sys
 import time
 from collections.abc import Callable
 
-from starling.tools.admin.client import AdminError
 from starling.tools.importing.copying import timed
-from starling.tools.output import say
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
 
 _FOLLOW_S = 0.1
 _ASK_EVERY_S = 30.0

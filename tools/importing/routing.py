@@ -11,10 +11,10 @@ from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import DEFINE, definition_change
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.units import first_few
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.writer import Writers
+from starling.tools.lib.console.units import first_few
+from starling.tools.lib.errors import AdminError
 
 _NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"spublish"))
 """Transactions need no atomicity here, because the target opens only at the end of the stream."""

@@ -11,7 +11,8 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any
 
-from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, as_dict, info, show
+from starling.tools.lib.client.connection import Access, Address, Client, ServerError, as_dict, info, show
+from starling.tools.lib.errors import AdminError
 
 QUORUM_RAISE = 1000
 _HELLO = "__sentinel__:hello"

@@ -7,11 +7,12 @@ from contextlib import closing
 
 from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
 from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
-from starling.tools.admin.client import Access, Address, AdminError, Client
-from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.copying import copy_entries, login_warnings, own_user
-from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
-from starling.tools.admin.settings.values import are_equal, describe, title
+from starling.tools.lib.client.connection import Access, Address, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.settings.change import Changes
+from starling.tools.lib.settings.copying import copy_entries, login_warnings, own_user
+from starling.tools.lib.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
+from starling.tools.lib.settings.values import are_equal, describe, title
 
 _OF_THE_DEPLOYMENT = (
     "cluster-",

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 
-from starling.tools.admin.client import (
+from starling.tools.lib.bulk.reading.feed import Feed
+from starling.tools.lib.bulk.writing import functions
+from starling.tools.lib.client.connection import (
     Access,
     Address,
-    AdminError,
     Client,
     Clients,
     ServerError,
@@ -17,11 +18,10 @@ from starling.tools.admin.client import (
     key_count,
     show,
 )
-from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.migration.retry import is_unavailable
-from starling.tools.backup import functions
-from starling.tools.backup.feed import Feed
-from starling.tools.output import say
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.retry import is_unavailable
+from starling.tools.lib.nodes.slots import show_ranges
 
 
 class SourceUnavailableError(AdminError):

@@ -5,21 +5,15 @@ from __future__ import annotations
 from contextlib import suppress
 from threading import Event, Lock, Thread
 
-from starling.tools.admin.client import (
-    Access,
-    Address,
-    AdminError,
-    UnreachableError,
-    info,
-    show,
-)
-from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.nodes.topology import known_ids
-from starling.tools.backup.feed import Feed
-from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.importing.routing import ReshardError
 from starling.tools.importing.source import Source, SourceUnavailableError, primary_of
-from starling.tools.output import say
+from starling.tools.lib.bulk.reading.feed import Feed
+from starling.tools.lib.client.connection import Access, Address, UnreachableError, info, show
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import ALL_SLOTS, Nodes
+from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.topology import known_ids
 
 RULES = "+info +psync +replconf +config +cluster|nodes +cluster|shards +function|list +acl|list"
 _WATCH_S = 0.2

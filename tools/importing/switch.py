@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 
 
 class Switch(Protocol):

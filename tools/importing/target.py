@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.tools.admin.client import AdminError, Client, config, info, key_count, show
-from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.migration import retry
-from starling.tools.admin.nodes.preflight import require_commands
-from starling.tools.backup import functions
-from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
-from starling.tools.output import say
+from starling.tools.lib.bulk.writing import functions
+from starling.tools.lib.client.connection import Client, config, info, key_count, show
+from starling.tools.lib.client.refusals import hidden_cluster, sentinel_port
+from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes import retry
+from starling.tools.lib.nodes.layout import ALL_SLOTS, Nodes, Shard
+from starling.tools.lib.nodes.preflight import require_commands
 
 _COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
 

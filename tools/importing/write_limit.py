@@ -13,16 +13,17 @@ import zlib
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
-from starling.tools.admin.client import Address, AdminError, Client, as_dict, show
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.settings.rewriting import rewrite_obstacle, save_config
-from starling.tools.admin.settings.state import read_shared_status
-from starling.tools.advice import complete_command, with_own_flags
 from starling.tools.importing.permissions import require_none_denied, source_denials
 from starling.tools.importing.source import SourceUnavailableError
 from starling.tools.importing.source_shards import SourceShards
 from starling.tools.importing.target import ImportTarget
-from starling.tools.output import say
+from starling.tools.lib.client.connection import Address, Client, as_dict, show
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.advice import complete_command, with_own_flags
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.settings.rewriting import rewrite_obstacle, save_config
+from starling.tools.lib.settings.state import read_shared_status
 
 LIMIT, MAX_LAG = "min-replicas-to-write", "min-replicas-max-lag"
 _TAG_UNIT = 10_000

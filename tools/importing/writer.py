@@ -16,15 +16,16 @@ from starling.cluster.commands.cluster.importing import COPYING
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.client import AdminError, Arg, Client, Encoded, ServerError, checked, info, show
-from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
-from starling.tools.admin.migration.retry import RETRY_S, UnstableClusterError, is_transient
-from starling.tools.admin.migration.saving import await_save
-from starling.tools.admin.nodes.replicas import needed_replicas
-from starling.tools.backup import functions
-from starling.tools.backup.router import Request, Sender
 from starling.tools.importing.target import ImportTarget
-from starling.tools.output import say
+from starling.tools.lib.bulk.writing import functions
+from starling.tools.lib.bulk.writing.router import Request, Sender
+from starling.tools.lib.client.connection import Arg, Client, Encoded, ServerError, checked, info, show
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError, WaitTimeoutError
+from starling.tools.lib.nodes.replicas import needed_replicas
+from starling.tools.lib.nodes.retry import RETRY_S, UnstableClusterError, is_transient
+from starling.tools.lib.nodes.saving import await_save
 
 _T = TypeVar("_T")
 _TIMEOUT_S = 30.0

@@ -10,7 +10,7 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from queue import SimpleQueue
 from typing import TypeVar
 
-from starling.tools.admin.common.interrupts import signals_deferred
+from starling.tools.lib.console.interrupts import signals_deferred
 
 _Job = TypeVar("_Job")
 _Result = TypeVar("_Result")

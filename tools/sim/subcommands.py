@@ -17,8 +17,8 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from starling.protocol.gossip.autopilot_state import StepKind
-from starling.tools.drawing import require_matplotlib
-from starling.tools.output import out, print_error, say
+from starling.tools.lib.console.drawing import require_matplotlib
+from starling.tools.lib.console.output import out, print_error, say
 from starling.tools.sim.autopilot.invariants import TRANSITIONS
 from starling.tools.sim.autopilot.run import DURATION_MS as AUTOPILOT_DURATION_MS
 from starling.tools.sim.autopilot.run import try_autopilot

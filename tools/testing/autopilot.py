@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 
-from starling.tools.admin.autopilot.control import Control
-from starling.tools.admin.autopilot.status import AutopilotStatus, UnsupportedError, read_status
-from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.autopilot.control import Control
+from starling.tools.lib.client.connection import Access, ServerError, UnreachableError
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import AutopilotStatus, UnsupportedError, read_status
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 
 STABLE_TIMEOUT_S = 120.0

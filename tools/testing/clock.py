@@ -8,8 +8,9 @@ from datetime import timedelta
 from functools import partial
 
 from starling.cluster.spec.directives import CLOCK_OFFSET_MAX_MS
-from starling.tools.admin.client import AdminError, ServerError
-from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.client.waiting import wait_until, when_loaded
+from starling.tools.lib.errors import AdminError
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 from starling.tools.testing.options import Options
 

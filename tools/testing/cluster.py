@@ -12,14 +12,23 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Self
 
-from starling.tools.admin.client import Access, AdminError, ServerError, show
-from starling.tools.admin.common.refusals import Refusal
-from starling.tools.admin.common.waiting import when_loaded
-from starling.tools.admin.members.form import form, own_view, view
-from starling.tools.admin.members.joining import copy_shared_passwords
-from starling.tools.admin.members.membership import add_node, del_node
-from starling.tools.admin.migration.plan import Assignment, assign_roles
-from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.lib.client.connection import Access, ServerError, show
+from starling.tools.lib.client.refusals import Refusal
+from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND, prepare
+from starling.tools.lib.local.shared_state import shared_values
+from starling.tools.lib.local.tls import tls_files
+from starling.tools.lib.local.unsharded import PlainPorts, sentinel_problem
+from starling.tools.lib.members.form import form
+from starling.tools.lib.members.joining import copy_shared_passwords
+from starling.tools.lib.members.membership import add_node, del_node
+from starling.tools.lib.migration.plan import Assignment, assign_roles
+from starling.tools.lib.nodes.keyspace import database_sizes
+from starling.tools.lib.nodes.topology import own_view, view
 from starling.tools.testing.clock import Clock, wait_replicated
 from starling.tools.testing.health import refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
@@ -27,13 +36,6 @@ from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 from starling.tools.testing.options import FAILOVER_PRIMARIES_MIN, Options
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.workspace import Workspace
-from starling.tools.up.local import HOST
-from starling.tools.up.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, prepare
-from starling.tools.up.shared_state import shared_values
-from starling.tools.up.tls import tls_files
-from starling.tools.up.unsharded import PlainPorts, sentinel_problem
 
 if TYPE_CHECKING:
     from redis.asyncio import RedisCluster as AsyncRedisCluster

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.admin.monitoring.timeline import (
+from starling.tools.lib.monitoring.timeline import (
     ClusterEvent,
     EventFormatter,
     Observation,

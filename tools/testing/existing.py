@@ -14,13 +14,14 @@ from pathlib import Path
 import psutil
 
 from starling.cluster.server.host import Startup
-from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, info, show
-from starling.tools.admin.nodes import topology
-from starling.tools.live.processes import Process, process_of
+from starling.tools.lib.client.connection import Access, Address, Client, ServerError, info, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.live.processes import Process, process_of
+from starling.tools.lib.local.processes import start_detached
+from starling.tools.lib.nodes import topology
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import Node
 from starling.tools.testing.running import RunningCluster
-from starling.tools.up.processes import start_detached
 
 _POLL_S = 0.01
 

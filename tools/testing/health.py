@@ -7,14 +7,14 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from starling.tools.admin.client import Client, ServerError, UnreachableError
-from starling.tools.admin.common.refusals import Refusal
-from starling.tools.admin.common.slots import SLOT_COUNT, ranges, show_ranges
-from starling.tools.admin.health import settling
-from starling.tools.admin.health.findings import Finding
-from starling.tools.admin.health.reports import NodeReport
-from starling.tools.admin.nodes.replicas import missing
-from starling.tools.admin.nodes.topology import Member
+from starling.tools.lib.client.connection import Client, ServerError, UnreachableError
+from starling.tools.lib.client.refusals import Refusal
+from starling.tools.lib.health import settling
+from starling.tools.lib.health.findings import Finding
+from starling.tools.lib.health.reports import NodeReport
+from starling.tools.lib.nodes.replicas import missing
+from starling.tools.lib.nodes.slots import SLOT_COUNT, ranges, show_ranges
+from starling.tools.lib.nodes.topology import Member
 
 _RANGES_MAX = 3
 

@@ -26,9 +26,9 @@ from pathlib import Path
 
 import uvloop
 
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import BUS_OFFSET
-from starling.tools.up.processes import NodeDir
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import BUS_OFFSET
+from starling.tools.lib.local.processes import NodeDir
 
 RESENT_AFTER_S = 0.2
 """The extra delay of a "lost" TCP segment. This is Linux's minimum retransmission timeout."""

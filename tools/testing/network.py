@@ -8,8 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from starling.tools.admin.client import AdminError
-from starling.tools.up.processes import environment
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import environment
 
 NETWORK_FAULTS = frozenset({"partition", "delay", "drop"})
 """The faults that need the proxy. Scenario steps and the dashboard's actions have these names."""

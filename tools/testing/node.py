@@ -13,16 +13,17 @@ from pathlib import Path
 from threading import Thread
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Access, Address, AdminError, Client
-from starling.tools.admin.common.interrupts import signals_deferred
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.connection import Access, Address, Client
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.interrupts import signals_deferred
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.fork_server import Process
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NodeDir, start, wait_until_serving
+from starling.tools.lib.local.unsharded import PlainPorts
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import closed_slots, fetch_view, unserved
-from starling.tools.up.fork_server import Process
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NodeDir, start, wait_until_serving
-from starling.tools.up.unsharded import PlainPorts
 
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""

@@ -88,7 +88,7 @@ def starling_options(pytestconfig: pytest.Config) -> Options:
 
 @contextmanager
 def _started(factory: pytest.TempPathFactory, options: Options) -> Iterator[Cluster]:
-    from starling.tools.admin.client import AdminError
+    from starling.tools.lib.errors import AdminError
     from starling.tools.testing.cluster import Cluster
 
     with ExitStack() as stack:
@@ -141,7 +141,7 @@ def shared_starling_server(starling_options: Options, pytestconfig: pytest.Confi
 
 
 def _server(options: Options, *, is_shared: bool) -> Server:
-    from starling.tools.admin.client import AdminError
+    from starling.tools.lib.errors import AdminError
     from starling.tools.testing.server import Server
 
     try:

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools.admin.client import AdminError, Arg, Client, as_dict, checked
+from starling.tools.lib.client.connection import Arg, Client, as_dict, checked
+from starling.tools.lib.errors import AdminError
 
 _TIMEOUT_S = 0.5
 """A node that takes longer is paused or runs an endless script, and a new process is quicker."""

@@ -12,19 +12,20 @@ from statistics import mode
 from typing import TYPE_CHECKING, Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError, show
-from starling.tools.admin.common.progress import SilentProgress
-from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.common.waiting import wait_until, when_loaded
-from starling.tools.admin.members.form import own_view, view
-from starling.tools.admin.migration.fix import fix
-from starling.tools.admin.migration.migrations import cancel_failing, cluster_migrations
-from starling.tools.admin.migration.move import Method, move_slots
-from starling.tools.admin.migration.plan import Move, balance
-from starling.tools.admin.monitoring.events import read_observations
-from starling.tools.admin.monitoring.timeline import Observation
-from starling.tools.admin.nodes import topology
-from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
+from starling.tools.lib.client.connection import Access, ServerError, UnreachableError, show
+from starling.tools.lib.client.waiting import wait_until, when_loaded
+from starling.tools.lib.console.progress import SilentProgress
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.migration.fix import fix
+from starling.tools.lib.migration.move import Method, move_slots
+from starling.tools.lib.migration.plan import Move, balance
+from starling.tools.lib.monitoring.events import read_observations
+from starling.tools.lib.monitoring.timeline import Observation
+from starling.tools.lib.nodes import topology
+from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
+from starling.tools.lib.nodes.replicas import in_sync_replicas, shortage
+from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.topology import own_view, view
 from starling.tools.testing.autopilot import Autopilot
 from starling.tools.testing.clients import AppClients
 from starling.tools.testing.event_log import EventLog

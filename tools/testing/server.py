@@ -11,7 +11,12 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from starling.tools.admin.client import Access, AdminError
+from starling.tools.lib.client.connection import Access
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir
+from starling.tools.lib.local.tls import TlsFiles, tls_files
 from starling.tools.testing.clients import AppClients
 from starling.tools.testing.clock import Clock
 from starling.tools.testing.event_log import EventLog
@@ -20,10 +25,6 @@ from starling.tools.testing.options import Options
 from starling.tools.testing.reset import Baseline
 from starling.tools.testing.url import url_of
 from starling.tools.testing.workspace import Workspace
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, NodeDir
-from starling.tools.up.tls import TlsFiles, tls_files
 
 if TYPE_CHECKING:
     from redis import Redis

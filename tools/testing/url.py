@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from starling.tools.admin.client import Address, show
+from starling.tools.lib.client.connection import Address, show
 
 
 def url_of(address: Address, login: Sequence[str], ca_file: Path | None) -> str:

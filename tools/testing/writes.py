@@ -12,8 +12,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
 
 if TYPE_CHECKING:
     from redis.cluster import RedisCluster

@@ -12,8 +12,8 @@ from textual.containers import VerticalScroll
 from textual.screen import ModalScreen
 from textual.widgets import Footer, Static
 
-from starling.tools.admin.common.units import counted
-from starling.tools.admin.health.findings import Finding, Severity, worst
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.health.findings import Finding, Severity, worst
 
 _SHOWN_MAX = 3
 _REFRESH_S = 1.0

@@ -15,15 +15,15 @@ from textual.screen import ModalScreen
 from textual.widgets import DataTable, Footer, Static
 
 from starling.ctrl_c import EXIT_CODE
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.health.findings import Finding
-from starling.tools.admin.monitoring.timeline import ClusterEvent, EventFormatter, describe_event
-from starling.tools.admin.nodes.topology import Member
-from starling.tools.live import actions
-from starling.tools.live.autopilot import AutopilotSummary, summarize
-from starling.tools.live.monitor import ClusterMonitor
-from starling.tools.live.names import names_in_text
-from starling.tools.live.rows import NodeRow, rows_of
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.findings import Finding
+from starling.tools.lib.live import actions
+from starling.tools.lib.live.autopilot import AutopilotSummary, summarize
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.live.names import names_in_text
+from starling.tools.lib.live.rows import NodeRow, rows_of
+from starling.tools.lib.monitoring.timeline import ClusterEvent, EventFormatter, describe_event
+from starling.tools.lib.nodes.topology import Member
 from starling.tools.top.findings import FindingsScreen, brief, headline
 from starling.tools.top.table import COLUMNS, ZONE, Column, layouts, ordered, short
 

@@ -8,10 +8,11 @@ import sys
 
 import typer
 
-from starling.tools.admin.access import with_access
-from starling.tools.admin.client import Access, AdminError, Client, parse_address
-from starling.tools.admin.common.arguments import EntryNode
-from starling.tools.admin.common.interrupts import handled
+from starling.tools.lib.client.access import with_access
+from starling.tools.lib.client.connection import Access, Client, parse_address
+from starling.tools.lib.console.arguments import EntryNode
+from starling.tools.lib.console.interrupts import handled
+from starling.tools.lib.errors import AdminError
 
 app = typer.Typer()
 
@@ -26,7 +27,7 @@ def top(where: EntryNode, *, access: Access) -> None:
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise AdminError("`top` needs a terminal; use `info` or `events` instead")
     # Import here, so that the other subcommands do not pay for loading Textual.
-    from starling.tools.live.monitor import TIMEOUT_S, ClusterMonitor
+    from starling.tools.lib.live.monitor import TIMEOUT_S, ClusterMonitor
     from starling.tools.top.screen import Top
 
     monitor = ClusterMonitor(

@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import show
-from starling.tools.live.rows import NodeRow, address_sort_key
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.live.rows import NodeRow, address_sort_key
 
 _NAME_MAX = 26
 _STATE_WIDTH = 11

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from starling.tools.directory_lock import lock_directory
+from starling.tools.lib.files.directory_lock import lock_directory
 
 
 @contextmanager

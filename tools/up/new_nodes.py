@@ -7,15 +7,16 @@ import stat
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.members.form import meet_all, own_view
-from starling.tools.admin.members.joining import copy_shared_passwords
-from starling.tools.durable_files import make_folder, write_file
-from starling.tools.up.local import LocalCluster
-from starling.tools.up.node_dir import NodeDir
-from starling.tools.up.options import INPUT_FILES
-from starling.tools.up.ports import LAST
-from starling.tools.up.unsharded import PORT_DIRECTIVES
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.durable import make_folder, write_file
+from starling.tools.lib.local.cluster import LocalCluster
+from starling.tools.lib.local.node_dir import NodeDir
+from starling.tools.lib.local.options import INPUT_FILES
+from starling.tools.lib.local.ports import LAST
+from starling.tools.lib.local.unsharded import PORT_DIRECTIVES
+from starling.tools.lib.members.form import meet_all
+from starling.tools.lib.members.joining import copy_shared_passwords
+from starling.tools.lib.nodes.topology import own_view
 
 _MEET_TIMEOUT_S = 60.0
 _PER_NODE = {

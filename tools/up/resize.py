@@ -11,26 +11,27 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 
-from starling.tools.admin.autopilot.control import Control
-from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError, Client, ServerError, show
-from starling.tools.admin.common.progress import SilentProgress
-from starling.tools.admin.common.waiting import wait_until, when_loaded
-from starling.tools.admin.members.form import own_view, view, wait_until_healthy
-from starling.tools.admin.members.membership import del_node
-from starling.tools.admin.migration.fix import fix
-from starling.tools.admin.migration.migrations import cluster_migrations, common_dialect
-from starling.tools.admin.migration.move import Method
-from starling.tools.admin.migration.plan import balance
-from starling.tools.admin.migration.resharding import MoveOptions, run_moves
-from starling.tools.admin.migration.retry import retry
-from starling.tools.admin.migration.transfer import BATCH_KEYS
-from starling.tools.admin.nodes.keyspace import database_sizes
-from starling.tools.admin.nodes.replicas import shortage
-from starling.tools.admin.nodes.topology import Cluster, Member
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.managed import autopilot_status
+from starling.tools.lib.autopilot.control import Control
+from starling.tools.lib.client.connection import Client, ServerError, show
+from starling.tools.lib.client.waiting import wait_until, when_loaded
+from starling.tools.lib.console.progress import SilentProgress
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import read_status
+from starling.tools.lib.health.check import check
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.managed import autopilot_status
+from starling.tools.lib.members.form import wait_until_healthy
+from starling.tools.lib.members.membership import del_node
+from starling.tools.lib.migration.fix import fix
+from starling.tools.lib.migration.move import Method
+from starling.tools.lib.migration.plan import balance
+from starling.tools.lib.migration.resharding import MoveOptions, run_moves
+from starling.tools.lib.migration.transfer import BATCH_KEYS
+from starling.tools.lib.nodes.keyspace import database_sizes
+from starling.tools.lib.nodes.migrations import cluster_migrations, common_dialect
+from starling.tools.lib.nodes.replicas import shortage
+from starling.tools.lib.nodes.retry import retry
+from starling.tools.lib.nodes.topology import Cluster, Member, own_view, view
 from starling.tools.up.new_nodes import join_nodes, unused_ports
 from starling.tools.up.resize_state import ResizeState, delete_resize_state, read_resize_state
 

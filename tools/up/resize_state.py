@@ -6,10 +6,10 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from starling.tools.admin.client import AdminError
-from starling.tools.durable_files import delete_file, write_file
-from starling.tools.text_files import read_text
-from starling.tools.up.ports import LAST
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.durable import delete_file, write_file
+from starling.tools.lib.files.text import read_text
+from starling.tools.lib.local.ports import LAST
 
 _FILE = "resize.json"
 

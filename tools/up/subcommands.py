@@ -15,35 +15,30 @@ from urllib.parse import urlencode
 import typer
 from rich.table import Table
 
-from starling.tools.admin.access import PASSWORD, USER, advised_flags, login_of
-from starling.tools.admin.checks.advice import too_few_replicas
-from starling.tools.admin.checks.settings import differences
-from starling.tools.admin.client import AdminError, config, show
-from starling.tools.admin.common.interrupts import interrupted_once
-from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.common.waiting import when_loaded
-from starling.tools.admin.members.form import view
-from starling.tools.admin.members.membership import new_secret
-from starling.tools.advice import use_flags
-from starling.tools.output import out, say
-from starling.tools.up.layout import Layout, read_layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.lock import starting
-from starling.tools.up.managed import autopilot_status
-from starling.tools.up.node_dir import running_nodes
-from starling.tools.up.options import (
+from starling.tools.lib.client.access import PASSWORD, USER, advised_flags, login_of
+from starling.tools.lib.client.connection import config, show
+from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.console.advice import use_flags
+from starling.tools.lib.console.interrupts import interrupted_once
+from starling.tools.lib.console.output import out, say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.advice import too_few_replicas
+from starling.tools.lib.health.joining_drift import differences
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout, read_layout
+from starling.tools.lib.local.managed import autopilot_status
+from starling.tools.lib.local.node_dir import running_nodes
+from starling.tools.lib.local.options import (
     parse_options,
     require_manageable,
     shape_directives,
     shape_in,
     with_masterauth,
 )
-from starling.tools.up.passwords import ignored_variables, is_set, save_variables
-from starling.tools.up.ports import LAST, first_free
-from starling.tools.up.processes import stop
-from starling.tools.up.resize import Resize, is_resize_wanted
-from starling.tools.up.resize_state import delete_resize_state, read_resize_state
-from starling.tools.up.unsharded import (
+from starling.tools.lib.local.passwords import ignored_variables, is_set, save_variables
+from starling.tools.lib.local.ports import LAST, first_free
+from starling.tools.lib.local.processes import stop
+from starling.tools.lib.local.unsharded import (
     REPLICAS_MIN,
     SETTLE_MS,
     choose_ports,
@@ -52,6 +47,12 @@ from starling.tools.up.unsharded import (
     port_names,
     require_consistent,
 )
+from starling.tools.lib.members.membership import new_secret
+from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.topology import view
+from starling.tools.up.lock import starting
+from starling.tools.up.resize import Resize, is_resize_wanted
+from starling.tools.up.resize_state import delete_resize_state, read_resize_state
 
 app = typer.Typer()
 

@@ -1,7 +1,7 @@
 """Starts simulated nodes, inspects them and injects faults."""
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.admin.client import parse_fields
+from starling.tools.lib.client.connection import parse_fields
 from starling.tools.sim.nodes.cluster import SimCluster
 
 

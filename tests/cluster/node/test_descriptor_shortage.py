@@ -13,7 +13,7 @@ import pytest
 
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.oracle import Connection
 from tests.support.platforms import IS_LINUX, needs_linux
 from tests.support.server_process import STARLING, ServerProcess

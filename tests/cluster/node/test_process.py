@@ -15,8 +15,8 @@ import pytest
 import redis
 
 from starling.cluster.node.process import main
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support.oracle import real_server
 from tests.support.process import Start, client_of, ready
 from tests.support.waiting import until

@@ -4,8 +4,8 @@ import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Server
-from starling.tools.admin.client import Client, as_dict
-from starling.tools.admin.nodes.slot_usage import measured_bytes, slot_stats
+from starling.tools.lib.client.connection import Client, as_dict
+from starling.tools.lib.nodes.slot_usage import measured_bytes, slot_stats
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 from tests.cluster.node.simulated import formed_cluster
@@ -61,7 +61,7 @@ def test_cpu_time_is_counted_for_the_slot_of_a_script():
 
 
 def test_withmemory_measures_every_key_without_the_setting(monkeypatch):
-    monkeypatch.setattr("starling.tools.admin.nodes.slot_usage._KEYS_PER_MEASUREMENT", 30)
+    monkeypatch.setattr("starling.tools.lib.nodes.slot_usage._KEYS_PER_MEASUREMENT", 30)
     cluster = formed_cluster(1, primaries=1)
     for number in range(100):
         cluster.set(f"{{06S}}{number}", "x" * (100_000 if number == 50 else 1))

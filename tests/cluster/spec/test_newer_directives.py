@@ -16,7 +16,7 @@ from starling.cluster.session.acl.users import UserError, Users
 from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.no_effect import DEFAULT_ONLY
 from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, OptionError, ServerOptions
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.e2e.cluster import RunningCluster
 from tests.support.local import Local
 from tests.support.oracle import Oracle

@@ -18,7 +18,7 @@ from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.types import OK
 from starling.protocol.value_types import DECLARED, DeclaredValue, ValueType, declare
-from starling.tools.backup import values
+from starling.tools.lib.bulk.writing import values
 from tests.cluster.store.loading import load
 from tests.support.local import Local
 

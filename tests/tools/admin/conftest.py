@@ -1,7 +1,7 @@
 import pytest
 
-from starling.tools.admin.common import waiting
-from starling.tools.admin.migration import retry
+from starling.tools.lib.client import waiting
+from starling.tools.lib.nodes import retry
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from starling.tools.admin.client import Address, Arg, Client, ServerError, UnreachableError, show
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.nodes.topology import Cluster
+from starling.tools.lib.client.connection import Address, Arg, Client, ServerError, UnreachableError, show
+from starling.tools.lib.nodes.slots import ranges
+from starling.tools.lib.nodes.topology import Cluster
 
 HOST = "127.0.0.1"
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.tools.admin.common.slots import ranges
+from starling.tools.lib.nodes.slots import ranges
 from tests.tools.admin.fake_cluster import FakeClient, FakeCluster, with_replicas
 
 KEY_BYTES = 60

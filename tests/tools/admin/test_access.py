@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.access import access, tls_context
-from starling.tools.admin.client import AdminError
+from starling.tools.lib.client.access import access, tls_context
+from starling.tools.lib.errors import AdminError
 from tests.support.certificates import Certificates
 
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin import subcommands
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.health import reading
-from starling.tools.admin.migration import atomic, move
-from starling.tools.admin.migration.fix import fix
-from starling.tools.admin.migration.migrations import Dialect, Outcome, dialect_of, running_migrations
-from starling.tools.admin.migration.move import Method, MoveError, MoveStoppedError, Pace, move_slots
-from starling.tools.admin.migration.plan import Move
-from starling.tools.admin.nodes import slot_usage
-from starling.tools.admin.nodes.slot_usage import Volume
 from starling.tools.cli import main
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health import reading
+from starling.tools.lib.migration import atomic, move
+from starling.tools.lib.migration.fix import fix
+from starling.tools.lib.migration.move import Method, MoveError, MoveStoppedError, Pace, move_slots
+from starling.tools.lib.migration.plan import Move
+from starling.tools.lib.nodes import slot_usage
+from starling.tools.lib.nodes.migrations import Dialect, Outcome, dialect_of, running_migrations
+from starling.tools.lib.nodes.slot_usage import Volume
 from tests.tools.admin.fake_cluster import HOST, CountingProgress
 from tests.tools.admin.fake_migrations import MigratingCluster
 

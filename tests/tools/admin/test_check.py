@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.admin.checks.check import check
+from starling.tools.lib.health.check import check
 from tests.tools.admin.fake_cluster import three_primaries, with_replicas
 
 

@@ -6,15 +6,15 @@ from contextlib import closing
 
 import pytest
 
-from starling.tools.admin.client import (
+from starling.tools.lib.client.connection import (
     Access,
-    AdminError,
     Client,
     ServerError,
     UnreachableError,
     parse_address,
     show,
 )
+from starling.tools.lib.errors import AdminError
 from tests.support.listener import Listener
 
 

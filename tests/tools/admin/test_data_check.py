@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from starling.tools.admin.data_check.shards import Shard, find_shards
-from starling.tools.admin.nodes.topology import Member
+from starling.tools.lib.nodes.topology import Member
 
 
 def test_a_dead_primary_is_a_shard_only_until_its_successor_claims_its_slots():

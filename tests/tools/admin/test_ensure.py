@@ -9,14 +9,15 @@ from contextlib import suppress
 import pytest
 
 from starling.testing import Node
-from starling.tools.admin.client import NO_AUTH, AdminError, Client, show
-from starling.tools.admin.common.waiting import wait_until, when_loaded
-from starling.tools.admin.members import ensure
-from starling.tools.admin.members.form import view
+from starling.tools.admin import ensure
 from starling.tools.cli import main
+from starling.tools.lib.client.connection import NO_AUTH, Client, show
+from starling.tools.lib.client.waiting import wait_until, when_loaded
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.nodes.topology import view
 from starling.tools.testing.event_log import EventLog
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("ensure")]

@@ -5,15 +5,15 @@ from itertools import islice
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.monitoring.events import EventReader, stream_events
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.monitoring.events import EventReader, stream_events
 from tests.tools.admin.fake_cluster import FakeCluster, FakeNode, three_primaries
 
 
 @pytest.fixture
 def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """Returns a fake cluster of three primaries, with the sleep between polls disabled."""
-    monkeypatch.setattr("starling.tools.admin.monitoring.events.time.sleep", lambda _: None)
+    monkeypatch.setattr("starling.tools.lib.monitoring.events.time.sleep", lambda _: None)
     return three_primaries()
 
 

@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from starling.testing import AdminError, Cluster
-from starling.tools.admin.client import show
-from starling.tools.admin.migration import exclusion
-from starling.tools.admin.nodes import topology
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.migration import exclusion
+from starling.tools.lib.nodes import topology
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
-from starling.tools.admin.migration.fix import fix
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.check import check
+from starling.tools.lib.migration.conflicts import ConflictError, OnConflict
+from starling.tools.lib.migration.fix import fix
+from starling.tools.lib.nodes.slots import ranges
 from tests.tools.admin.fake_cluster import (
     HOST,
     CountingProgress,

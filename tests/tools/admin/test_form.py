@@ -4,10 +4,11 @@ from threading import Barrier
 
 import pytest
 
-from starling.tools.admin.client import NO_AUTH, AdminError
-from starling.tools.admin.members import ensure
-from starling.tools.admin.members.form import form, require_empty, resolve, wait_until_healthy
-from starling.tools.admin.migration.plan import assign_roles
+from starling.tools.admin import ensure
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.members.form import form, require_empty, resolve, wait_until_healthy
+from starling.tools.lib.migration.plan import assign_roles
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode
 
 

@@ -9,10 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Client, show
-from starling.tools.admin.monitoring import sampling
-from starling.tools.admin.monitoring.sampling import parse_line
 from starling.tools.cli import main
+from starling.tools.lib.client.connection import Client, show
+from starling.tools.lib.monitoring import sampling
+from starling.tools.lib.monitoring.sampling import parse_line
 from tests.support.waiting import repeating
 
 pytestmark = pytest.mark.xdist_group("testing")

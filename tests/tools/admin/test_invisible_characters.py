@@ -4,8 +4,8 @@ import pytest
 
 from starling.cluster.node.config.secret_sources import load_secrets
 from starling.cluster.spec.options import ServerOptions
-from starling.tools.admin.access import login_of
-from starling.tools.admin.settings.subcommands import _new_password
+from starling.tools.admin.settings_subcommands import _new_password
+from starling.tools.lib.client.access import login_of
 
 passwords = pytest.mark.parametrize(
     ("password", "problem"),

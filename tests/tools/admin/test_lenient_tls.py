@@ -12,9 +12,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from starling.tools.admin.access import access
-from starling.tools.admin.client import Client, UnreachableError
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.access import access
+from starling.tools.lib.client.connection import Client, UnreachableError
+from starling.tools.lib.local.ports import free_port
 from tests.conftest import Start
 
 

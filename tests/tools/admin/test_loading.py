@@ -9,12 +9,13 @@ from itertools import count, repeat
 
 import pytest
 
-from starling.tools.admin.client import Client, LoadingError, ServerError
-from starling.tools.admin.common import waiting
-from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until, when_loaded
 from starling.tools.cli import main
-from starling.tools.live.monitor import ClusterMonitor
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client import waiting
+from starling.tools.lib.client.connection import Client, LoadingError, ServerError
+from starling.tools.lib.client.waiting import wait_until, when_loaded
+from starling.tools.lib.errors import WaitTimeoutError
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.local.ports import free_port
 from tests.support.process import Start
 
 HOST = "127.0.0.1"

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.members import membership
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.members import membership
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries, with_replicas
 
 

@@ -6,10 +6,10 @@ from copy import deepcopy
 
 import pytest
 
-from starling.tools.admin.checks.check import check
-from starling.tools.admin.migration.move import MoveError, estimate_volumes, move_slots
-from starling.tools.admin.migration.plan import Move
-from starling.tools.admin.nodes.slot_usage import total
+from starling.tools.lib.health.check import check
+from starling.tools.lib.migration.move import MoveError, estimate_volumes, move_slots
+from starling.tools.lib.migration.plan import Move
+from starling.tools.lib.nodes.slot_usage import total
 from tests.tools.admin.fake_cluster import HOST, CountingProgress, FakeCluster, three_primaries, with_replicas
 
 

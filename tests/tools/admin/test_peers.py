@@ -10,11 +10,11 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
-from starling.tools.admin.client import info, show
-from starling.tools.admin.members.form import view
-from starling.tools.admin.migration.migrations import running_migrations
 from starling.tools.cli import main
-from starling.tools.up.processes import environment
+from starling.tools.lib.client.connection import info, show
+from starling.tools.lib.local.processes import environment
+from starling.tools.lib.nodes.migrations import running_migrations
+from starling.tools.lib.nodes.topology import view
 from tests.support.peers import NEWEST, peer_program
 from tests.support.waiting import until
 

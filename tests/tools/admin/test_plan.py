@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.slots import ranges
-from starling.tools.admin.migration.plan import assign_roles, balance, balance_by_cost, take
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.migration.plan import assign_roles, balance, balance_by_cost, take
+from starling.tools.lib.nodes.slots import ranges
 
 
 def test_sources_give_in_proportion_lowest_slots_first() -> None:

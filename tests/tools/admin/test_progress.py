@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 from rich.console import Console
 
-from starling.tools.admin.common import progress as progress_module
-from starling.tools.admin.common.progress import BarProgress, LineProgress, progress
+from starling.tools.lib.console import progress as progress_module
+from starling.tools.lib.console.progress import BarProgress, LineProgress, progress
 
 
 def test_lines_are_printed_without_a_terminal() -> None:

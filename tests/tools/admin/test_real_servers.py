@@ -9,10 +9,18 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Options
-from starling.tools.admin.client import NO_AUTH, Client, Clients, ServerError, checked, parse_address, show
-from starling.tools.admin.members.form import view
-from starling.tools.admin.nodes.keyspace import database_sizes, in_database
 from starling.tools.cli import main
+from starling.tools.lib.client.connection import (
+    NO_AUTH,
+    Client,
+    Clients,
+    ServerError,
+    checked,
+    parse_address,
+    show,
+)
+from starling.tools.lib.nodes.keyspace import database_sizes, in_database
+from starling.tools.lib.nodes.topology import view
 from tests.support.oracle import real_server
 from tests.support.peers import peer_program
 from tests.support.waiting import repeating, until

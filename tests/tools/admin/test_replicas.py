@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.admin.nodes.replicas import in_sync_replicas, missing, shortage
+from starling.tools.lib.nodes.replicas import in_sync_replicas, missing, shortage
 from tests.tools.admin.fake_cluster import HOST, FakeNode
 
 

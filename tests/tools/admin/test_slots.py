@@ -3,7 +3,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.tools.admin.common.slots import SLOT_COUNT, even_shares, ranges, show_ranges
+from starling.tools.lib.nodes.slots import SLOT_COUNT, even_shares, ranges, show_ranges
 
 
 def test_consecutive_slots_form_ranges() -> None:

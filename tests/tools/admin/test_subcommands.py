@@ -5,9 +5,9 @@ import json
 import pytest
 
 from starling.tools.admin import subcommands
-from starling.tools.admin.common import progress
-from starling.tools.admin.health import reading
 from starling.tools.cli import main
+from starling.tools.lib.console import progress
+from starling.tools.lib.health import reading
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
 pytestmark = pytest.mark.slow
@@ -67,7 +67,7 @@ def test_ctrl_c_ends_events_follow_cleanly(
         raise KeyboardInterrupt
 
     fake.add_event(1, 1000, "cluster-ok")
-    monkeypatch.setattr("starling.tools.admin.monitoring.events.time.sleep", interrupt)
+    monkeypatch.setattr("starling.tools.lib.monitoring.events.time.sleep", interrupt)
     captured = starling("events", "127.0.0.1:1", "--follow")
     assert captured.out.endswith("(cluster_state:ok)\n")
     assert captured.err == ""

@@ -5,7 +5,7 @@ from typing import Any, get_args
 import pytest
 
 from starling.cluster.core.effects import EventKind
-from starling.tools.admin.monitoring.timeline import (
+from starling.tools.lib.monitoring.timeline import (
     WIDTH,
     ClusterEvent,
     EventFormatter,

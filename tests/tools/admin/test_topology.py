@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.nodes.topology import parse_nodes
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import parse_nodes
 from tests.tools.admin.fake_cluster import HOST, FakeTopology, three_primaries
 
 NODES = """\

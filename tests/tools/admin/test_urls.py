@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.access import ADDRESS_PARAMETERS, access, with_access
-from starling.tools.admin.client import show
-from starling.tools.admin.nodes.topology import parse_nodes
-from starling.tools.admin.urls import Url, parse_url
 from starling.tools.cli import main
-from starling.tools.reference import subcommands
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.access import ADDRESS_PARAMETERS, access, with_access
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.urls import Url, parse_url
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.nodes.topology import parse_nodes
+from starling.tools.reference.pages import subcommands
 
 
 @pytest.fixture(autouse=True)

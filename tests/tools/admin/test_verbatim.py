@@ -5,8 +5,8 @@ import shlex
 import pytest
 
 from starling.tools.admin import subcommands
-from starling.tools.admin.client import ServerError
 from starling.tools.cli import main
+from starling.tools.lib.client.connection import ServerError
 from tests.tools.admin.fake_cluster import FakeClient, FakeCluster
 
 

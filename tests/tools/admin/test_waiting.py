@@ -4,8 +4,9 @@ import time
 
 import pytest
 
-from starling.tools.admin.client import AdminError, ServerError
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
 
 
 def test_wait_ends_when_the_condition_returns_an_empty_string() -> None:

@@ -7,10 +7,10 @@ from contextlib import suppress
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.archive.catalog import Catalog, show_time
-from starling.tools.backup.locations import open_location
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.archives.catalog import Catalog, show_time
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.storage.locations import open_location
 from tests.support.object_storage import object_storage, seaweedfs  # noqa: F401 - fixtures
 from tests.support.waiting import until
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster, Server
-from starling.tools.archive import segments
 from starling.tools.archive.subcommands import RULES
+from starling.tools.lib.archives import segments
 from tests.support.waiting import until
 from tests.tools.archive.conftest import WAIT_S
 

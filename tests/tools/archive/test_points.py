@@ -7,7 +7,7 @@ import pytest
 
 from starling.protocol.archiving import NodeState
 from starling.protocol.gossip import slotset
-from starling.tools.archive.points import NotRestorableError, ShardPoint, choose_shares, stale_slots
+from starling.tools.lib.archives.points import NotRestorableError, ShardPoint, choose_shares, stale_slots
 
 SLOT, KEYS = 7, range(4)
 

@@ -7,14 +7,16 @@ from random import Random
 import pytest
 
 from starling.protocol.archiving import NodeState
-from starling.tools.admin.client import Access, AdminError
-from starling.tools.archive import retention, segments
-from starling.tools.archive.catalog import Catalog
+from starling.tools.archive import retention
 from starling.tools.archive.maintenance import Maintenance
-from starling.tools.archive.points import ShardPoint, Snapshot
-from starling.tools.archive.segments import Header
 from starling.tools.archive.timeline import timeline
 from starling.tools.archive.warning_log import WarningLog
+from starling.tools.lib.archives import segments
+from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.archives.points import ShardPoint, Snapshot
+from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.client.connection import Access
+from starling.tools.lib.errors import AdminError
 from tests.support.waiting import until
 
 

@@ -11,8 +11,8 @@ from threading import RLock
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.tools.admin.client import Client, ServerError, as_dict, info
-from starling.tools.admin.members.form import view
+from starling.tools.lib.client.connection import Client, ServerError, as_dict, info
+from starling.tools.lib.nodes.topology import view
 from tests.support.rdb_files import DatabaseRecord, encode_file
 
 FAR_MS = 4_000_000_000_000

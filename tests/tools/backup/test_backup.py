@@ -15,12 +15,12 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.tools.admin.members.form import view
-from starling.tools.backup import pause, shard_copy
-from starling.tools.backup.folder import BackupFolder
-from starling.tools.backup.shard_copy import ShardCopy
-from starling.tools.backup.snapshot import SnapshotConnection
 from starling.tools.backup.subcommands import BACKUP_RULES
+from starling.tools.lib.bulk.reading import pause, shard_copy
+from starling.tools.lib.bulk.reading.shard_copy import ShardCopy
+from starling.tools.lib.bulk.reading.snapshot import SnapshotConnection
+from starling.tools.lib.nodes.topology import view
+from starling.tools.lib.storage.folder import BackupFolder
 from starling.tools.testing.node import key_in
 from tests.support.rdb_files import decode_file
 from tests.support.waiting import repeating, until
@@ -142,7 +142,7 @@ def test_a_longer_pause_by_the_operator_stays_in_force(redis_nodes, starling, tm
 
 def test_the_pause_ends_by_itself_and_no_backup_is_left_if_the_tool_dies(redis_nodes, starling, tmp_path):
     program = (
-        "import os, sys; from starling.tools.backup.snapshot import SnapshotConnection as S; "
+        "import os, sys; from starling.tools.lib.bulk.reading.snapshot import SnapshotConnection as S; "
         "from starling.tools.cli import main; S.start = lambda *_: os.kill(os.getpid(), 9); "
         "main(sys.argv[1:])"
     )

@@ -10,8 +10,8 @@ import pytest
 from starling.protocol.rdb.encode import dump_payload
 from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
-from starling.tools.backup.large_key import LargeKey
-from starling.tools.backup.rdb_file import RdbFile
+from starling.tools.lib.bulk.reading.large_key import LargeKey
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from tests.support.server_process import STARLING
 from tests.tools.backup.helpers import FAR_MS, assert_equal, at, commands, contents, fill
 

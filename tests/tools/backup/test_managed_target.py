@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.autopilot.control import Control
-from starling.tools.admin.client import NO_AUTH
-from starling.tools.backup import functions
-from starling.tools.backup.layout import Nodes
-from starling.tools.backup.target import Target
+from starling.tools.lib.autopilot.control import Control
+from starling.tools.lib.bulk.writing import functions
+from starling.tools.lib.bulk.writing.target import Target
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 from tests.support.managed import stable_cluster

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.backup.inputs import InputFile, Inputs
-from starling.tools.backup.passes import Passes
-from starling.tools.backup.rdb_file import RdbFile
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.bulk.writing.passes import Passes
 from tests.tools.backup.helpers import LIBRARY, at, before, contents, field, fill, ports, write_rdb
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.slots import even_shares
-from starling.tools.admin.members.form import cluster_info
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.nodes.slots import even_shares
+from starling.tools.lib.nodes.topology import cluster_info
 from tests.conftest import real_server
 from tests.support.peers import peer_program
 from tests.support.waiting import until

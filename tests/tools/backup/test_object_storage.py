@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.backup import s3
-from starling.tools.backup.locations import exists, open_location
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage import s3
+from starling.tools.lib.storage.locations import exists, open_location
 from tests.tools.backup.helpers import assert_equal, at, before, commands, contents, fill, ports
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]

@@ -16,12 +16,12 @@ from rich.console import Console
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import HashRecord, ListRecord
-from starling.tools.admin.members.form import view
-from starling.tools.admin.migration import retry
-from starling.tools.backup import passes, progress
-from starling.tools.backup.passes import Passes
-from starling.tools.backup.router import Router
 from starling.tools.backup.subcommands import RESTORE_RULES
+from starling.tools.lib.bulk.writing import passes, progress
+from starling.tools.lib.bulk.writing.passes import Passes
+from starling.tools.lib.bulk.writing.router import Router
+from starling.tools.lib.nodes import retry
+from starling.tools.lib.nodes.topology import view
 from tests.support.waiting import until
 from tests.tools.backup.helpers import (
     COMMAND,
@@ -98,7 +98,8 @@ def test_every_kind_of_difference_is_a_conflict_and_nothing_is_written(source, s
 def test_a_killed_restore_can_be_run_again(number, code, source, server, starling):
     target, path = server(), saved(source)
     program = (
-        "import os, sys; from starling.tools.backup import passes; from starling.tools.cli import main; "
+        "import os, sys; from starling.tools.lib.bulk.writing import passes; "
+        "from starling.tools.cli import main; "
         f"passes.BATCH_KEYS = 100; passes._check_writes = lambda *_: os.kill(os.getpid(), {number}); "
         "sys.exit(main(sys.argv[1:]))"
     )

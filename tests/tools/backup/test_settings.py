@@ -5,12 +5,13 @@ from contextlib import closing
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.checks.settings import differences
-from starling.tools.admin.client import NO_AUTH, AdminError, config
-from starling.tools.admin.settings.change import Changes
-from starling.tools.admin.settings.copying import copy_entries
-from starling.tools.admin.settings.state import USER, read_shared_status
 from starling.tools.backup.subcommands import BACKUP_RULES
+from starling.tools.lib.client.connection import NO_AUTH, config
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.joining_drift import differences
+from starling.tools.lib.settings.change import Changes
+from starling.tools.lib.settings.copying import copy_entries
+from starling.tools.lib.settings.state import USER, read_shared_status
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at, field
 

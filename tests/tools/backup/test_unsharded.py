@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError
+from starling.tools.lib.errors import AdminError
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, assert_equal, at, commands, connect, contents, field
 

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from starling.protocol.resp.types import Verbatim
-from starling.tools.admin.client import Arg, Client
 from starling.tools.bench import acl, commands, conditions, load, scripts
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE, Program
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.client.connection import Arg, Client
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support.local import Local
 
 REDIS_STAND_IN = Program(REFERENCE, NODE_COMMAND)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.callgrind import Counts, parse, per_request
+from starling.tools.lib.errors import AdminError
 
 PROFILE = "events: Ir Dr Dw I1mr D1mr D1mw ILmr DLmr DLmw\nsummary: 1 1 1\n\nfn=(1) main\n0 7 2\n\n"
 

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import load
 from starling.tools.bench.load import Load, fill, fill_by, read_csv, run_benchmark
 from starling.tools.bench.servers import RunningServer, running
+from starling.tools.lib.errors import AdminError
 from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient, needs_redis_benchmark
 
 CSV = (

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import manual_cluster
 from starling.tools.bench.servers import REFERENCE, STARLING, Program
+from starling.tools.lib.errors import AdminError
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import REDIS_CLI
 from tests.support.peers import peer_program

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import records
 from starling.tools.bench.page import MARKERS, require, write_section, write_workloads
 from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
 from starling.tools.bench.sections import SECTIONS
 from starling.tools.bench.table import fields
 from starling.tools.bench.workloads.sections import WORKLOADS as WORKLOAD_SECTIONS
+from starling.tools.lib.errors import AdminError
 
 TITLES = ["Requests", "Scripts"]
 SET = Record(BENCHMARK, "Requests", "SET, pipelined", "/s", "3000", "2000", ratio="1.50")

@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan, Reading, ratio, run_rounds
 from starling.tools.bench.servers import REFERENCE, STARLING, Program
 from starling.tools.bench.table import cells, columns
+from starling.tools.lib.errors import AdminError
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 BOTH = (STARLING, REDIS_STAND_IN)

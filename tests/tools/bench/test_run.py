@@ -6,11 +6,11 @@ from collections.abc import Generator
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.interrupts import interrupted_once
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.run import machine, run
 from starling.tools.bench.sections import Section
+from starling.tools.lib.console.interrupts import interrupted_once
+from starling.tools.lib.errors import AdminError
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 PLAN = Plan((REDIS_STAND_IN,), 1, 0.1, 1)

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import atomic_migration, slots
 from starling.tools.bench.acl import run_acl
 from starling.tools.bench.failover import NODE_TIMEOUT_MS, run_failover
@@ -17,7 +16,8 @@ from starling.tools.bench.scripts import SCRIPTS, run_scripts
 from starling.tools.bench.sections import SECTIONS
 from starling.tools.bench.servers import REFERENCE, STARLING, Program, RunningServer
 from starling.tools.bench.startup import ROUNDS_FACTOR, read, run_startup
-from starling.tools.up.ports import free_port
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import REDIS_CLI
 from tests.support.peers import peer_program

@@ -8,9 +8,9 @@ import psutil
 import pytest
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import servers
 from starling.tools.bench.servers import Program, cpu_s, form_cluster, redis_server, running, server_folder
+from starling.tools.lib.errors import AdminError
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 

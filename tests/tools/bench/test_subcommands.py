@@ -14,14 +14,14 @@ from pathlib import Path
 import psutil
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench import subcommands
 from starling.tools.bench.page import MARKERS
 from starling.tools.bench.results import Plan, Reading, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import Program
 from starling.tools.cli import main
-from starling.tools.up.processes import NODE_COMMAND, environment
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.processes import NODE_COMMAND, environment
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow

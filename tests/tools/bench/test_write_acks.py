@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import STARLING, Program
 from starling.tools.bench.write_acks import run_write_acks, write_for
+from starling.tools.lib.errors import AdminError
 from tests.support.listener import Listener
 from tests.tools.bench.conftest import REDIS_STAND_IN
 

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.chaos.anomalies import anomalies
-from starling.tools.sim.linearizability import NEVER_US, Operation
+from starling.tools.faults.anomalies import anomalies
+from starling.tools.lib.histories.linearizability import NEVER_US, Operation
 
 
 def kinds(*steps):

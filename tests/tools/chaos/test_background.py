@@ -4,8 +4,8 @@ import sys
 
 import pytest
 
-from starling.tools.admin.client import Access
-from starling.tools.chaos.background import Background
+from starling.tools.faults.background import Background
+from starling.tools.lib.client.connection import Access
 
 pytestmark = pytest.mark.slow
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 def test_a_tool_uses_the_clusters_password_despite_an_exported_password_file(tmp_path, monkeypatch):
     (tmp_path / "password").write_text("other")
     monkeypatch.setenv("STARLING_AUTH_FILE", str(tmp_path / "password"))
-    code = "from starling.tools.admin.access import login_of; assert login_of(None, None) == ('given',)"
+    code = "from starling.tools.lib.client.access import login_of; assert login_of(None, None) == ('given',)"
     log = []
     background = Background(Access(login=("given",)), log.append)
     background.start("tool", ["-c", code], sys.executable)

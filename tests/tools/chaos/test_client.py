@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from starling.tools.admin.client import NO_AUTH
-from starling.tools.chaos.client import ChaosClient
-from starling.tools.sim.linearizability import APPEND, NEVER_US, Operation
+from starling.tools.faults.client import ChaosClient
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.histories.linearizability import APPEND, NEVER_US, Operation
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 from tests.cluster.node.replication.shard import KEY, Shard

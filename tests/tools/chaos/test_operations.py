@@ -6,12 +6,13 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import NO_AUTH, AdminError
-from starling.tools.admin.members.form import view
-from starling.tools.chaos import workload
-from starling.tools.chaos.player import Player
 from starling.tools.chaos.run import Run
-from starling.tools.chaos.scenario import read_scenario
+from starling.tools.faults import workload
+from starling.tools.faults.player import Player
+from starling.tools.faults.scenario import read_scenario
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import view
 from starling.tools.testing.existing import ExistingCluster
 from tests.support.waiting import until
 

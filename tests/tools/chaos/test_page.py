@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.chaos.page import read_page
+from starling.tools.faults.page import read_page
+from starling.tools.lib.errors import AdminError
 
 PAGE = """# Title
 

@@ -3,9 +3,9 @@ from __future__ import annotations
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError
-from starling.tools.chaos.player import Player
-from starling.tools.chaos.scenario import read_scenario
+from starling.tools.faults.player import Player
+from starling.tools.faults.scenario import read_scenario
+from starling.tools.lib.errors import AdminError
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

@@ -4,7 +4,7 @@ from itertools import islice, product
 from random import Random
 
 from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
-from starling.tools.chaos.scenario import read_scenario
+from starling.tools.faults.scenario import read_scenario
 
 FATAL = ("kill", "restart", "restart-with", "lose-data", "lose-folder")
 OPERATIONS = (

@@ -4,7 +4,7 @@ import pytest
 
 from starling.testing import Cluster
 from starling.tools.chaos.run import Run
-from starling.tools.chaos.scenario import read_scenario
+from starling.tools.faults.scenario import read_scenario
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

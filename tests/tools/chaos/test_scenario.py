@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.chaos.scenario import Target, read_scenario, rounds_of
+from starling.tools.faults.scenario import Target, read_scenario, rounds_of
+from starling.tools.lib.errors import AdminError
 
 TEXT = """
 # A primary and a replica of it lose the others.

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.chaos.scenario import read_scenario
 from starling.tools.cli import main
+from starling.tools.faults.scenario import read_scenario
 
 SCENARIO = "kill primary-of order:1\nwait-failover\nmove-slots 5 primary-of order:1\n"
 SHIPPED = sorted((Path(__file__).parents[3] / "docs/chaos").iterdir())

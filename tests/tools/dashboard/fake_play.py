@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.tools.play.api import Description, State
+from starling.tools.dashboard.play.api import Description, State
 from starling.tools.testing.node import MisuseError
 
 

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.tools.dashboard.charts import Charts
-from starling.tools.live.rows import NodeRow
+from starling.tools.lib.live.rows import NodeRow
 
 
 def row(node_id: str, slots: int | None, requests: int | None) -> NodeRow:

@@ -2,8 +2,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from starling.tools.admin.client import AdminError, UnreachableError
 from starling.tools.dashboard.heat import Heat
+from starling.tools.lib.client.connection import UnreachableError
+from starling.tools.lib.errors import AdminError
 from tests.tools.live.helpers import four_nodes, monitored
 
 

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from starling.tools.admin.migration.migrations import Dialect, Outcome, SlotMigration
-from starling.tools.admin.monitoring.timeline import ClusterEvent
 from starling.tools.dashboard.moves import Moves
-from starling.tools.live.monitor import NodeStatus
+from starling.tools.lib.live.monitor import NodeStatus
+from starling.tools.lib.monitoring.timeline import ClusterEvent
+from starling.tools.lib.nodes.migrations import Dialect, Outcome, SlotMigration
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
 
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.rumors import Rumors
-from starling.tools.live.monitor import NodeStatus
+from starling.tools.lib.live.monitor import NodeStatus
+from starling.tools.lib.nodes.topology import Member
 from tests.tools.admin.fake_cluster import HOST, FakeCluster
 
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import HOST, PageServer
+from starling.tools.lib.errors import AdminError
 from tests.support.listener import serving
 from tests.tools.dashboard.fake_play import FakePlay
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.slot import inspect_slot
+from starling.tools.lib.errors import AdminError
 from tests.tools.admin.fake_cluster import FakeCluster
 from tests.tools.live.helpers import four_nodes, monitored
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 
 
 def test_unreachable_cluster_is_an_error(starling) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 
 
 @pytest.fixture

@@ -5,17 +5,17 @@ from functools import cache
 from itertools import count
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import NO_AUTH, Client, Clients, UnreachableError
-from starling.tools.admin.common.slots import even_shares
-from starling.tools.admin.members.form import form
-from starling.tools.admin.migration.plan import Assignment
+from starling.tools.lib.client.connection import NO_AUTH, Client, Clients, UnreachableError
+from starling.tools.lib.members.form import form
+from starling.tools.lib.migration.plan import Assignment
+from starling.tools.lib.nodes.slots import even_shares
 from tests.peers.content import content
 from tests.support.waiting import repeating, until
 
 HOST = "127.0.0.1"
 KILLED_AT = """
 import os, sys
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 from starling.tools.cli import main
 text, _, skipped = sys.argv[1].partition("+")
 send, step, passes = Client.pipeline, text.split(), iter(range(int(skipped or 0)))

@@ -8,10 +8,10 @@ from itertools import cycle
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import NO_AUTH, Client, UnreachableError, info, show
-from starling.tools.admin.settings.change import Changes
-from starling.tools.backup.layout import Nodes
 from starling.tools.importing.entry import find_entry
+from starling.tools.lib.client.connection import NO_AUTH, Client, UnreachableError, info, show
+from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.settings.change import Changes
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST, Side, key_in, redis_cluster

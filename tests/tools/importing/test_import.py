@@ -18,21 +18,13 @@ from unittest.mock import patch
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import (
-    Access,
-    AdminError,
-    Client,
-    Clients,
-    ServerError,
-    as_dict,
-    config,
-    info,
-)
 from starling.tools.backup.subcommands import IMPORT_RULES
 from starling.tools.cli import main
 from starling.tools.importing import demotion, driver, one_server
 from starling.tools.importing.sentinels import Sentinels
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Access, Client, Clients, ServerError, as_dict, config, info
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
 from tests.peers.content import assert_equal
 from tests.peers.workloads import fill, newer_writes
 from tests.support.server_process import REDIS_7_0

@@ -13,8 +13,8 @@ from time import monotonic
 import pytest
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import NO_AUTH, Clients, ServerError, as_dict
-from starling.tools.admin.common.slots import even_shares
+from starling.tools.lib.client.connection import NO_AUTH, Clients, ServerError, as_dict
+from starling.tools.lib.nodes.slots import even_shares
 from tests.e2e.cluster import RunningCluster
 from tests.support.process import output_of
 from tests.support.waiting import repeating, until

@@ -13,10 +13,10 @@ from unittest.mock import patch
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.backup.subcommands import IMPORT_RULES
 from starling.tools.importing import source_shards
-from starling.tools.up.ports import free_port
+from starling.tools.lib.errors import WaitTimeoutError
+from starling.tools.lib.local.ports import free_port
 from tests.peers.workloads import fill
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until

@@ -3,7 +3,7 @@
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.backup.snapshot import SnapshotConnection
+from starling.tools.lib.bulk.reading.snapshot import SnapshotConnection
 from tests.support.newer_rdb import NewerRedis
 from tests.tools.importing.sides import Side
 

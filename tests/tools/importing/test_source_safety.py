@@ -11,9 +11,10 @@ from unittest.mock import Mock
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError, Client, as_dict
 from starling.tools.importing.copying import Copy
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client, as_dict
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import free_port
 from tests.support.server_process import REDIS_7_0, STARLING
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST, KILLED_AT, Side, redis_cluster

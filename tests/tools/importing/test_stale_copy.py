@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from tests.support.server_process import REDIS_7_0
 from tests.tools.importing.sides import Side, key_in
 
@@ -96,6 +96,6 @@ def test_only_the_operator_finishes_an_opening_without_proof(old, new, move, bef
     write_and_close_again(old, "restart")
     assert "may have taken writes" in move(code=1)
     assert new.run(f"SET {LAST} mine") != b"OK"
-    with patch("starling.tools.backup.subcommands.confirm"):
+    with patch("starling.tools.importing.subcommands.confirm"):
         starling("import", old.address, new.address)
     assert [new.run(f"GET {FIRST}"), new.run(f"SET {LAST} mine")] == [b"mine", b"OK"]

@@ -8,13 +8,14 @@ from random import Random
 
 import pytest
 
-from starling.tools.admin.client import NO_AUTH, AdminError
-from starling.tools.backup.duplicates import Duplicates
-from starling.tools.backup.feed import Feed
-from starling.tools.backup.rdb_file import RdbFile
-from starling.tools.backup.snapshot import Position
-from starling.tools.backup.spool import BLOCK_BYTES, Spool
 from starling.tools.importing.source import SourceUnavailableError
+from starling.tools.lib.bulk.reading.feed import Feed
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.bulk.reading.snapshot import Position
+from starling.tools.lib.bulk.writing.duplicates import Duplicates
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.spool import BLOCK_BYTES, Spool
 from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 from tests.tools.importing.sides import HOST

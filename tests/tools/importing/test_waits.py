@@ -9,10 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import info
-from starling.tools.admin.common import waiting
-from starling.tools.backup import index_builds
 from starling.tools.importing import copying, driver, options, question, writer
+from starling.tools.lib.bulk.indexes import builds as index_builds
+from starling.tools.lib.client import waiting
+from starling.tools.lib.client.connection import info
 from tests.support.server_process import REDIS_7_0, STARLING
 from tests.tools.importing.sides import Side
 

@@ -6,4 +6,4 @@ import pytest
 @pytest.fixture(autouse=True)
 def fast_polling(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shortens the interval at which ClusterMonitor polls the nodes."""
-    monkeypatch.setattr("starling.tools.live.monitor._POLL_S", 0.2)
+    monkeypatch.setattr("starling.tools.lib.live.monitor._POLL_S", 0.2)

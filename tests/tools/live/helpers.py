@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from starling.tools.admin.nodes.topology import Member
-from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.nodes.topology import Member
 from tests.support.waiting import until
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 

@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.live import actions
-from starling.tools.live.processes import Process, is_paused
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.live import actions
+from starling.tools.lib.live.processes import Process, is_paused
 from tests.support.waiting import until
 from tests.tools.live.helpers import four_nodes, member_at, monitored
 

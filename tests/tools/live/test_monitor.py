@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import Address, AdminError, Arg, Client
-from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.lib.client.connection import Address, Arg, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.live.monitor import ClusterMonitor
 from tests.support.waiting import until
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode
 from tests.tools.live.helpers import four_nodes, member_at, monitored

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.live.names import short_names
+from starling.tools.lib.live.names import short_names
 
 
 @pytest.mark.parametrize(

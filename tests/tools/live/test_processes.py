@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from starling.tools.admin.client import Client
-from starling.tools.live.processes import is_paused, paused_process_at, process_of
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.live.processes import is_paused, paused_process_at, process_of
 from tests.support.waiting import until
 
 _SERVER = """

@@ -1,6 +1,6 @@
 import pytest
 
-from starling.tools.live.request_rate import RequestRate
+from starling.tools.lib.live.request_rate import RequestRate
 
 INFO = {"run_id": "a", "total_commands_processed": "100", "connected_slaves": "1"}
 ESTIMATE = 7

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.live.rows import address_sort_key, rows_of
+from starling.tools.lib.live.rows import address_sort_key, rows_of
 from tests.support.waiting import until
 from tests.tools.live.helpers import four_nodes, member_at, monitored
 

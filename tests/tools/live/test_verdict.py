@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
-from starling.tools.admin.autopilot.status import MemberStatus
-from starling.tools.admin.client import Client
-from starling.tools.admin.health.reading import RECHECK_S, read_node
-from starling.tools.admin.health.reports import status_from_view
-from starling.tools.live.monitor import ClusterMonitor
-from starling.tools.live.verdict import Verdict, assemble
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.health.autopilot_status import MemberStatus
+from starling.tools.lib.health.reading import RECHECK_S, read_node
+from starling.tools.lib.health.reports import status_from_view
+from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.live.verdict import Verdict, assemble
 from tests.support.waiting import until
 from tests.tools.admin.fake_cluster import HOST
 from tests.tools.live.helpers import monitored

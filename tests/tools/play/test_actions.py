@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.chaos.scenario import read_scenario
-from starling.tools.play.actions import ACTIONS
+from starling.tools.dashboard.play.actions import ACTIONS
+from starling.tools.faults.scenario import read_scenario
 
 VALUES = {"node": "node 1", "nodes": "node 1 node 2", "count": "5", "ms": "20", "percent": "5", "new": "10"}
 

@@ -7,11 +7,12 @@ from unittest.mock import Mock
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError, show
-from starling.tools.chaos.page import Page, Part
-from starling.tools.chaos.scenario import read_scenario
-from starling.tools.play.controller import ClusterPlay, course
-from starling.tools.play.load import Load
+from starling.tools.dashboard.play.controller import ClusterPlay, course
+from starling.tools.dashboard.play.load import Load
+from starling.tools.faults.page import Page, Part
+from starling.tools.faults.scenario import read_scenario
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.errors import AdminError
 from tests.support.platforms import HAS_OTHER_LOOPBACKS, needs_other_loopbacks
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
@@ -110,7 +111,7 @@ def test_action_waits_for_the_periodic_write_check(
         has_begun.set()
         has_timed_out.wait(60)
 
-    monkeypatch.setattr("starling.tools.play.controller._CHECK_EVERY_S", 0.1)
+    monkeypatch.setattr("starling.tools.dashboard.play.controller._CHECK_EVERY_S", 0.1)
     monkeypatch.setattr(Load, "check", check_for_long)
     monkeypatch.setattr(play, "_lock", Mock(acquire=acquire, release=lock.release))
     with play:
@@ -148,8 +149,8 @@ def test_the_writers_end_only_after_a_running_write_check(monkeypatch: pytest.Mo
         join(thread)
 
     load = Mock(check=check, end=lambda: events.append("ended"))
-    monkeypatch.setattr("starling.tools.play.controller._CHECK_EVERY_S", 0.01)
-    monkeypatch.setattr("starling.tools.play.controller.Load", lambda _: load)
+    monkeypatch.setattr("starling.tools.dashboard.play.controller._CHECK_EVERY_S", 0.01)
+    monkeypatch.setattr("starling.tools.dashboard.play.controller.Load", lambda _: load)
     monkeypatch.setattr(ClusterPlay, "_faults", lambda _: [])
     monkeypatch.setattr(threading.Thread, "join", join)
     with ClusterPlay(Mock(Cluster, network=None, autopilot=Mock()), []):

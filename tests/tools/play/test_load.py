@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.play.load import Load
+from starling.tools.dashboard.play.load import Load
+from starling.tools.lib.client.waiting import wait_until
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]

@@ -13,11 +13,11 @@ from pathlib import Path
 import psutil
 import pytest
 
-from starling.tools.admin.client import NO_AUTH
-from starling.tools.play.session import play_session
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import environment
+from starling.tools.dashboard.play.session import play_session
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import environment
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from starling.tools.sim.linearizability import (
+from starling.tools.lib.histories.linearizability import (
     ACQUIRE,
     APPEND,
     DELETE,

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from starling.tools.admin.client import AdminError
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.histories.linearizability import Appends
 from starling.tools.sim.cores.fault_search import SeedFailure
 from starling.tools.sim.history.outcome import Outcome
-from starling.tools.sim.linearizability import Appends
 from starling.tools.sim.subcommands import app, format_figure
 
 pytestmark = pytest.mark.slow

@@ -6,7 +6,7 @@ import pytest
 
 from starling.testing import AdminError, Cluster, Options
 from starling.tools.chaos.run import Run
-from starling.tools.chaos.scenario import read_scenario, rounds_of
+from starling.tools.faults.scenario import read_scenario, rounds_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

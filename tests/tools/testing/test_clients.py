@@ -9,7 +9,7 @@ import pytest
 import redis.asyncio
 
 from starling.testing import Cluster, Server
-from starling.tools.up.processes import environment
+from starling.tools.lib.local.processes import environment
 
 pytestmark = pytest.mark.e2e
 

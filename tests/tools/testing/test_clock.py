@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from starling.testing import AdminError, Cluster, Node, Server
-from starling.tools.admin.client import info, key_count
+from starling.tools.lib.client.connection import info, key_count
 from starling.tools.testing.clock import Clock
 from starling.tools.testing.options import Options
 from tests.support.platforms import needs_other_loopbacks

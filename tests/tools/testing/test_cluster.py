@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster, Node, Options
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
 from starling.tools.testing.health import fetch_view
 from tests.support.platforms import needs_other_loopbacks
 from tests.support.waiting import until

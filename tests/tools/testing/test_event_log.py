@@ -3,7 +3,7 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from starling.tools.admin.monitoring.timeline import Observation
+from starling.tools.lib.monitoring.timeline import Observation
 from starling.tools.testing.event_log import EventLog
 
 OLD = "7:M 01 Feb 2026 10:00:00.000 * Cluster state changed: fail\n"

@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.cli import main
-from starling.tools.play.controller import ClusterPlay
+from starling.tools.dashboard.play.controller import ClusterPlay
+from starling.tools.lib.client.connection import NO_AUTH
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST, LocalCluster
 from starling.tools.testing.existing import find_cluster
-from starling.tools.up.local import HOST, LocalCluster
 from tests.e2e.cluster import RunningCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from starling.tools.admin.nodes.topology import Member
+from starling.tools.lib.nodes.topology import Member
 from starling.tools.testing.health import NodeView, health_problems
 
 SLOTS = {"a": set(range(8000)), "b": set(range(8000, 16384)), "c": set[int]()}

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import pytest
 
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import BUS_OFFSET, free_port
 from starling.tools.testing.links import RESENT_AFTER_S
 from starling.tools.testing.network import Network, own_address
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import BUS_OFFSET, free_port
 from tests.support.platforms import needs_other_loopbacks
 
 pytestmark = needs_other_loopbacks

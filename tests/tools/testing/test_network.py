@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import AdminError
 from starling.tools.chaos import subcommands as chaos
 from starling.tools.chaos.run import Report
 from starling.tools.cli import main
-from starling.tools.play.controller import ClusterPlay, course
+from starling.tools.dashboard.play.controller import ClusterPlay, course
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 from starling.tools.testing import cluster as module
 from starling.tools.testing.network import Network, own_address
-from starling.tools.up.local import HOST
 
 
 def test_each_node_gets_a_distinct_address() -> None:

@@ -9,8 +9,8 @@ import pytest
 import redis
 
 from starling.testing import AdminError, Server
-from starling.tools.admin.client import Client
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.local.ports import free_port
 from tests.parity.drive import specs
 from tests.support import extremes
 from tests.support.waiting import until

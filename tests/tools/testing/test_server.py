@@ -21,10 +21,10 @@ import pytest
 import redis
 
 from starling.testing import AdminError, Cluster, Server
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import start
 from starling.tools.testing import server as module
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import start
 from tests.support.manual import code_blocks, section
 
 pytest_plugins = ["pytester"]

@@ -8,8 +8,8 @@ from redis.sentinel import Sentinel
 
 from starling.testing import Cluster, Options
 from starling.tools.cli import main
-from starling.tools.live.autopilot import summarize
-from starling.tools.play.controller import ClusterPlay
+from starling.tools.dashboard.play.controller import ClusterPlay
+from starling.tools.lib.live.autopilot import summarize
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

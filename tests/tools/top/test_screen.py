@@ -10,9 +10,9 @@ import pytest
 from textual.pilot import Pilot
 from textual.widgets import DataTable, Static
 
-from starling.tools.admin.client import Arg
-from starling.tools.live import actions
-from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.lib.client.connection import Arg
+from starling.tools.lib.live import actions
+from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.top.screen import ConfirmDialog, Top
 from tests.support.waiting import until
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.nodes.index_usage import IndexUsage
-from starling.tools.live.rows import NodeRow, rows_of
+from starling.tools.lib.live.rows import NodeRow, rows_of
+from starling.tools.lib.nodes.index_usage import IndexUsage
 from starling.tools.top.table import COLUMNS, layouts, ordered, short
 from tests.tools.live.helpers import four_nodes, monitored
 

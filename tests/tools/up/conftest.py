@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import LocalCluster
-from starling.tools.up.node_dir import running_nodes
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import LocalCluster
+from starling.tools.lib.local.layout import Layout
+from starling.tools.lib.local.node_dir import running_nodes
 from tests.tools.up.local_nodes import Run, kill
 
 

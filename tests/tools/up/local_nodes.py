@@ -9,9 +9,9 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any
 
-from starling.tools.admin.client import Access, Client
-from starling.tools.up.local import HOST
-from starling.tools.up.node_dir import NodeDir
+from starling.tools.lib.client.connection import Access, Client
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.node_dir import NodeDir
 from tests.support.waiting import until
 
 Run = Callable[..., str]

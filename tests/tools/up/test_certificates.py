@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cryptography import x509
 
-from starling.tools.up.certificates import CertificateAuthority
+from starling.tools.lib.local.certificates import CertificateAuthority
 
 
 def test_certificate_lists_its_hosts_and_its_key_is_private(tmp_path: Path) -> None:

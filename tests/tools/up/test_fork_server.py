@@ -10,10 +10,17 @@ from pathlib import Path
 import psutil
 import pytest
 
-from starling.tools.admin.client import Client, UnreachableError, info
-from starling.tools.up.fork_server import CAN_FORK, ForkedNode, ForkServer, Process
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, start, stop, wait_until_serving
+from starling.tools.lib.client.connection import Client, UnreachableError, info
+from starling.tools.lib.local.fork_server import CAN_FORK, ForkedNode, ForkServer, Process
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import (
+    NODE_COMMAND,
+    NodeDir,
+    environment,
+    start,
+    stop,
+    wait_until_serving,
+)
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not CAN_FORK, reason="nodes are not forked here")]
@@ -122,7 +129,7 @@ def test_ctrl_c_during_a_request_ends_the_fork_server(
     def interrupted(_: object) -> str:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("starling.tools.up.fork_server.json.dumps", interrupted)
+    monkeypatch.setattr("starling.tools.lib.local.fork_server.json.dumps", interrupted)
     with pytest.raises(KeyboardInterrupt):
         server.send(0)
     monkeypatch.undo()

@@ -17,15 +17,17 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.client import Access, AdminError
-from starling.tools.admin.common import waiting
-from starling.tools.up import local, subcommands
-from starling.tools.up.layout import read_layout
-from starling.tools.up.local import HOST
-from starling.tools.up.node_dir import NodeDir, running_nodes
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, environment
-from starling.tools.up.tls import tls_files
+from starling.tools.lib.client import waiting
+from starling.tools.lib.client.connection import Access
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local import cluster as local
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.layout import read_layout
+from starling.tools.lib.local.node_dir import NodeDir, running_nodes
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import NODE_COMMAND, environment
+from starling.tools.lib.local.tls import tls_files
+from starling.tools.up import subcommands
 from tests.support.process import Start
 from tests.support.waiting import until
 from tests.tools.up.local_nodes import QUICK, Run, call, kill

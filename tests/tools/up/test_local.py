@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.up.layout import Layout, read_layout
-from starling.tools.up.local import LocalCluster
-from starling.tools.up.ports import free_port
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import LocalCluster
+from starling.tools.lib.local.layout import Layout, read_layout
+from starling.tools.lib.local.ports import free_port
 
 FAILURE = (sys.executable, "-c", "print('Bad directive'); raise SystemExit(1)")
 LAYOUT = Layout(port=7000, primaries=3, replicas=1, options={})

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.up import local
-from starling.tools.up.layout import Layout, write_layout
-from starling.tools.up.local import LocalCluster
+from starling.tools.lib.local import cluster as local
+from starling.tools.lib.local.cluster import LocalCluster
+from starling.tools.lib.local.layout import Layout, write_layout
 
 LAYOUT = Layout(1, 3, 1, {})
 OWNERS = {1: (1, "0-99"), 2: (2, "100-199"), 3: (3, "200-16383")}

@@ -3,10 +3,10 @@
 import pytest
 import redis
 
-from starling.tools.up import ports, unsharded
-from starling.tools.up.layout import Layout, write_layout
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local import ports, unsharded
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.layout import Layout, write_layout
+from starling.tools.lib.local.ports import free_port
 from tests.tools.up.local_nodes import options, url_in
 
 pytestmark = [pytest.mark.e2e, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]

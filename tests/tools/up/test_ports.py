@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from starling.tools.admin.client import AdminError
-from starling.tools.up.ports import BLOCK_SIZE, FIRST, free_port, require_free
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import BLOCK_SIZE, FIRST, free_port, require_free
 
-PROGRAM = "from starling.tools.up.ports import free_port; print(free_port(), flush=True); input()"
+PROGRAM = "from starling.tools.lib.local.ports import free_port; print(free_port(), flush=True); input()"
 
 
 def test_each_process_gets_its_own_block_of_ports() -> None:
@@ -75,7 +75,7 @@ def test_listener_is_found_although_its_port_can_be_bound(monkeypatch: pytest.Mo
 
 
 def test_forked_child_gets_its_own_block_of_ports() -> None:
-    program = "import os; from starling.tools.up.ports import free_port; a = free_port(); "
+    program = "import os; from starling.tools.lib.local.ports import free_port; a = free_port(); "
     program += "os.wait() if os.fork() else print(a, free_port())"
     printed = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout
     assert len({(int(port) - FIRST) // BLOCK_SIZE for port in printed.split()}) == 2

@@ -9,16 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.up import processes
-from starling.tools.up.fork_server import Process
-from starling.tools.up.processes import (
-    NodeDir,
-    last_lines,
-    start,
-    stop,
-    wait_until_serving,
-)
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local import processes
+from starling.tools.lib.local.fork_server import Process
+from starling.tools.lib.local.processes import NodeDir, last_lines, start, stop, wait_until_serving
 from tests.support.waiting import until
 
 SLEEPER = (sys.executable, "-c", "import sys, time; print(*sys.argv[1:], flush=True); time.sleep(100)")

@@ -12,17 +12,18 @@ from unittest.mock import Mock
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.client import Access, AdminError, Client
-from starling.tools.admin.members import form
-from starling.tools.admin.members.form import view
+from starling.tools.lib.client.connection import Access, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot_status import read_status
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import read_layout, write_layout
+from starling.tools.lib.local.node_dir import NodeDir, running_nodes
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import stop
+from starling.tools.lib.local.tls import tls_files
+from starling.tools.lib.members import form
+from starling.tools.lib.nodes.topology import view
 from starling.tools.up import resize
-from starling.tools.up.layout import read_layout, write_layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.node_dir import NodeDir, running_nodes
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import stop
-from starling.tools.up.tls import tls_files
 from tests.support.connecting import for_redis_py
 from tests.tools.up.local_nodes import QUICK, call, kill
 

@@ -9,14 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.cli import main
-from starling.tools.up import ports
-from starling.tools.up.layout import Layout, write_layout
-from starling.tools.up.local import LocalCluster
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import environment
-from starling.tools.up.tls import TlsFiles, tls_files
+from starling.tools.lib.client.connection import Access, Client
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local import ports
+from starling.tools.lib.local.cluster import LocalCluster
+from starling.tools.lib.local.layout import Layout, write_layout
+from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.processes import environment
+from starling.tools.lib.local.tls import TlsFiles, tls_files
 from tests.support.waiting import until
 from tests.tools.up.local_nodes import QUICK, call
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.up.tls import tls_files
+from starling.tools.lib.local.tls import tls_files
 
 pytestmark = pytest.mark.slow
 

@@ -9,12 +9,14 @@ import pytest
 import redis
 from redis.sentinel import Sentinel
 
-from starling.tools.admin.client import Access, AdminError
-from starling.tools.up import local, ports, unsharded
-from starling.tools.up.layout import Layout, read_layout, write_layout
-from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.node_dir import running_nodes
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import Access
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local import cluster as local
+from starling.tools.lib.local import ports, unsharded
+from starling.tools.lib.local.cluster import HOST, LocalCluster
+from starling.tools.lib.local.layout import Layout, read_layout, write_layout
+from starling.tools.lib.local.node_dir import running_nodes
+from starling.tools.lib.local.ports import free_port
 from tests.support.waiting import until
 from tests.tools.up.local_nodes import call, options, url_in
 

@@ -15,10 +15,10 @@ from starling.protocol.data_check import (
     KeyDigest,
     parse_listing,
 )
-from starling.tools.admin.client import Access, Address, show
-from starling.tools.admin.common.units import counted
 from starling.tools.admin.data_check.digests import DigestRound, Problem
 from starling.tools.admin.data_check.shards import Shard
+from starling.tools.lib.client.connection import Access, Address, show
+from starling.tools.lib.console.units import counted
 
 NAMED_KEYS_MAX = 100
 

@@ -6,11 +6,12 @@ import math
 import time
 
 from starling.protocol.data_check import OPTION
-from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
-from starling.tools.admin.common.refusals import Refusal, ignoring
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
-from starling.tools.output import say
+from starling.tools.lib.client.connection import Client, ServerError, config, info, show
+from starling.tools.lib.client.refusals import Refusal, ignoring
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.replicas import in_sync_replicas, shortage
 
 
 def rewrite_aof(primary: Client) -> None:

@@ -6,13 +6,14 @@ import math
 import time
 from contextlib import closing
 
-from starling.tools.admin.client import Access, Address, AdminError, Clients, show
 from starling.tools.admin.data_check.compare import Comparison, compare
 from starling.tools.admin.data_check.digests import DigestRound
 from starling.tools.admin.data_check.repair import resync, rewrite_aof
 from starling.tools.admin.data_check.shards import Shard, connect, find_shards
-from starling.tools.admin.nodes.topology import Cluster
-from starling.tools.output import say
+from starling.tools.lib.client.connection import Access, Address, Clients, show
+from starling.tools.lib.console.output import say
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import Cluster
 
 _RETRY_S = 0.5
 

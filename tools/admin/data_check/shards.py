@@ -7,10 +7,11 @@ from contextlib import closing, suppress
 from typing import NamedTuple
 
 from starling.protocol.data_check import OPTION
-from starling.tools.admin.client import Access, Address, AdminError, ServerError, info
-from starling.tools.admin.common.refusals import hidden_cluster
-from starling.tools.admin.nodes.topology import Cluster
-from starling.tools.output import print_error
+from starling.tools.lib.client.connection import Access, Address, ServerError, info
+from starling.tools.lib.client.refusals import hidden_cluster
+from starling.tools.lib.console.output import print_error
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.topology import Cluster
 
 UNKNOWN: Address = ("", 0)
 

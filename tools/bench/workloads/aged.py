@@ -8,12 +8,12 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 
-from starling.tools.admin.client import Client, ServerError, info
 from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.aging import Aging, agings
 from starling.tools.bench.workloads.connections import TIMEOUT_S, pipelines
 from starling.tools.bench.workloads.scripted_cache import SCRIPTED_ID, run_scripted_cache
 from starling.tools.bench.workloads.targets import Target, fresh_targets, send_to_all
+from starling.tools.lib.client.connection import Client, ServerError, info
 
 RESIDENT, ERROR = "resident", "error"
 _UNITS = {RESIDENT: " MB", ERROR: " %"}

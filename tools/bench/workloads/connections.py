@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 import hiredis
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.workloads.datasets import Request
-from starling.tools.up.local import HOST
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
 
 TIMEOUT_S = 300
 _CHUNK_BYTES = 1 << 15

@@ -16,14 +16,15 @@ from pathlib import Path
 
 import psutil
 
-from starling.tools.admin.client import Access, AdminError, Arg, Client, UnreachableError, info
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.callgrind import TIMEOUT_S, Callgrind
 from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.servers import Program, aof_rewrite, error_of, server_folder, started
+from starling.tools.lib.client.connection import Access, Arg, Client, UnreachableError, info
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.local.ports import free_port
 from starling.tools.testing.node import Node
-from starling.tools.up.local import HOST
-from starling.tools.up.ports import free_port
 
 _FIGURES = {"executed": " instr", "code-misses": " misses", "data-misses": " misses"}
 _ROLES = {"set": ("primary", "replica"), "get": ("primary",)}

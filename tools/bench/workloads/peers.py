@@ -9,8 +9,8 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.servers import REFERENCE, Program
+from starling.tools.lib.errors import AdminError
 
 PEERS = ("Redis", "Valkey")
 MODULES_VARIABLE = "STARLING_MODULES_SERVER"

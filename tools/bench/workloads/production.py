@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.conditions import open_tls_port
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, aof_rewrite, cpu_s, start_replica
@@ -29,6 +28,7 @@ from starling.tools.bench.workloads.targets import (
     load,
     send_to_all,
 )
+from starling.tools.lib.client.waiting import wait_until
 
 _MIX_SHARE = 0.25
 """Each mix runs for this share of its usual time, because it runs under so many conditions."""

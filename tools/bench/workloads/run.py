@@ -11,8 +11,6 @@ from pathlib import Path
 
 import typer
 
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.interrupts import interrupted_once
 from starling.tools.bench import page, records, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.results import Plan, Row, matches
@@ -21,7 +19,9 @@ from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING, Progra
 from starling.tools.bench.workloads import report
 from starling.tools.bench.workloads.peers import PEERS, newest_peers
 from starling.tools.bench.workloads.sections import WORKLOADS, row_ids
-from starling.tools.drawing import require_matplotlib
+from starling.tools.lib.console.drawing import require_matplotlib
+from starling.tools.lib.console.interrupts import interrupted_once
+from starling.tools.lib.errors import AdminError
 
 _FIELDS = {name: name.lower() for name in (STARLING.name, *PEERS)} | {PURE_PYTHON.name: "pure_python"}
 """The CSV file's column for each server."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 
-from starling.tools.admin.client import ServerError, info
 from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.servers import Program, running
 from starling.tools.bench.workloads.connections import TIMEOUT_S
+from starling.tools.lib.client.connection import ServerError, info
 
 SCRIPTED_ID = "aged:scripted-cache:resident"
 _VALUE_BYTES = (100, 180, 260, 340, 420)

@@ -14,7 +14,6 @@ from itertools import count, islice
 from typing import TypeAlias
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import TIMES, Plan, Row, Rows, row_of
 from starling.tools.bench.servers import LOAD_CORE, STARLING, cpu_s
 from starling.tools.bench.workloads import cpu, shapes
@@ -34,6 +33,7 @@ from starling.tools.bench.workloads.search_data import (
     request,
 )
 from starling.tools.bench.workloads.targets import Target, fresh_targets, send_to_all
+from starling.tools.lib.errors import AdminError
 
 SIZES = {"25k": 25_000, "100k": 100_000, "250k": 250_000}
 _FIELD_ROWS = {

@@ -13,7 +13,6 @@ from typing import TypeAlias
 
 from starling.cluster.node.os.system import pinned_to
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.common.slots import even_shares
 from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.servers import CLUSTER, LOAD_CORE, Program, cpu_s, form_cluster, running
 from starling.tools.bench.workloads import cpu
@@ -30,6 +29,7 @@ from starling.tools.bench.workloads.search_data import (
     request,
 )
 from starling.tools.bench.workloads.targets import CONNECTIONS, Target
+from starling.tools.lib.nodes.slots import even_shares
 
 DOCUMENTS = 250_000
 NODES = (1, 3, 6)

@@ -9,7 +9,6 @@ from contextlib import ExitStack, closing
 import psutil
 
 from starling.cluster.node.os import system
-from starling.tools.admin.client import info
 from starling.tools.bench.servers import CLUSTER, Program, RunningServer, running, wait_until_ready
 from starling.tools.bench.workloads.connections import (
     TIMEOUT_S,
@@ -20,6 +19,7 @@ from starling.tools.bench.workloads.connections import (
     pipelines,
 )
 from starling.tools.bench.workloads.datasets import Dataset
+from starling.tools.lib.client.connection import info
 
 CONNECTIONS = 20
 _STARTED_AHEAD = 4

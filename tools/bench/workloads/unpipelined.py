@@ -17,7 +17,7 @@ from itertools import chain
 import hiredis
 
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
-from starling.tools.up.local import HOST
+from starling.tools.lib.local.cluster import HOST
 
 Operation = Sequence[Chunk]
 """Round trips that one client must make in order, such as those of a transaction."""

@@ -10,8 +10,6 @@ from dataclasses import replace
 from functools import partial
 
 from starling.cluster.node.os.system import raise_descriptor_limit
-from starling.tools.admin.client import info
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.probe import probed
 from starling.tools.bench.results import Plan, Rows, alternate, row_of
 from starling.tools.bench.servers import running
@@ -26,6 +24,8 @@ from starling.tools.bench.workloads.connections import (
 )
 from starling.tools.bench.workloads.datasets import Request
 from starling.tools.bench.workloads.targets import Target
+from starling.tools.lib.client.connection import info
+from starling.tools.lib.client.waiting import wait_until
 
 _FIGURES = ("p99", "longest")
 _UNIT = " ms"

@@ -8,9 +8,8 @@ from dataclasses import replace
 from functools import partial
 
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN, Shape
-from starling.tools.admin.autopilot.control import Control
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.lib.autopilot.control import Control
+from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import ADMIN_HOST

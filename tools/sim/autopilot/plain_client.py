@@ -8,13 +8,13 @@ from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
+from starling.tools.lib.client.connection import Arg, Client, ServerError, UnreachableError
+from starling.tools.lib.histories.forms import Form
+from starling.tools.lib.histories.linearizability import READ, WRITE, Operation, PipelinedOperation
+from starling.tools.lib.histories.recording import PLAIN
 from starling.tools.sim.history.clients import HistoryClient, keys_of
-from starling.tools.sim.history.forms import Form
 from starling.tools.sim.history.kinds import VARIATIONS
-from starling.tools.sim.linearizability import READ, WRITE, Operation, PipelinedOperation
 from starling.tools.sim.nodes.process import SimProcess
-from starling.tools.sim.recording import PLAIN
 
 _PORT = 6379
 DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}

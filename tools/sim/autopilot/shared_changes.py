@@ -9,7 +9,8 @@ from functools import cache
 from itertools import count
 from typing import Any
 
-from starling.tools.admin.client import AdminError, Client, ServerError
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import ADMIN_HOST
 from starling.tools.sim.nodes.process import SimProcess

@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from starling.cluster.core.data.shared_content import Kind
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
-from starling.tools.admin.client import AdminError, Client
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.autopilot.shared_changes import PASSWORD, SharedChanges
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.faults import Faults

@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from starling.tools.lib.files.text import read_text
 from starling.tools.sim.cores.fault_search import reason_of
 from starling.tools.sim.cores.invariants import Invariants, check_converged
 from starling.tools.sim.cores.script import Line, Script, blocks
 from starling.tools.sim.cores.script_args import ScriptError
-from starling.tools.text_files import read_text
 
 
 @dataclass(slots=True)

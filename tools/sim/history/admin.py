@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.protocol.resp.reader import ReplyReader
-from starling.tools.admin.client import AdminError
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import ADMIN_HOST
 from starling.tools.sim.history.migrations import Migrations, open_slots

@@ -12,21 +12,19 @@ from functools import cache, partial
 from typing import Any
 
 from starling.protocol.keyslot import SLOTS, key_slot
-from starling.tools.admin.client import (
+from starling.tools.lib.client.connection import (
     NO_AUTH,
     Address,
-    AdminError,
     Arg,
     Client,
     Clients,
     ServerError,
     UnreachableError,
 )
-from starling.tools.sim.history import json_lists
-from starling.tools.sim.history.forms import Form, draw_form
-from starling.tools.sim.history.machines import READER_HOST
-from starling.tools.sim.history.state import RunState
-from starling.tools.sim.linearizability import (
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.histories import json_lists
+from starling.tools.lib.histories.forms import Form, draw_form
+from starling.tools.lib.histories.linearizability import (
     ACQUIRE,
     APPEND,
     DELETE,
@@ -38,9 +36,11 @@ from starling.tools.sim.linearizability import (
     WRITE,
     Operation,
 )
+from starling.tools.lib.histories.recording import PLAIN, RETRY_S, RecordingClient, is_refused, tag_of
+from starling.tools.sim.history.machines import READER_HOST
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
-from starling.tools.sim.recording import PLAIN, RETRY_S, RecordingClient, is_refused, tag_of
 
 REPLY_S = 1.3
 """How long a client waits for a reply. It is slightly longer than cluster-write-acks-timeout-ms, the time

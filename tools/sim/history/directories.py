@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from starling.protocol.keyslot import SLOTS
+from starling.tools.lib.histories.recording import tag_of
 from starling.tools.sim.history.clients import HistoryClient
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.kinds import DIRECTORIES
@@ -25,7 +26,6 @@ from starling.tools.sim.history.state import POLL_MS, NotRecovered, RunState
 from starling.tools.sim.history.survival import may_crash
 from starling.tools.sim.nodes.aof_damage import DAMAGES, damage_aof
 from starling.tools.sim.nodes.cluster import NoReplyError
-from starling.tools.sim.recording import tag_of
 
 _ROUNDS = 2
 _DELAYS_MS = (10, 100, 600, 1500, 3000, 4500)

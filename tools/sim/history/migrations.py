@@ -10,7 +10,8 @@ from functools import partial
 
 from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip import slotset
-from starling.tools.admin.client import AdminError, Arg, Client
+from starling.tools.lib.client.connection import Arg, Client
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import RunState

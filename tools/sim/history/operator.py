@@ -9,16 +9,17 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from starling.tools.admin.checks.check import check
-from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.common.progress import SilentProgress
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members import membership
-from starling.tools.admin.migration.fix import fix
-from starling.tools.admin.migration.move import Method, move_slots
-from starling.tools.admin.migration.plan import Move
-from starling.tools.admin.nodes.replicas import missing
-from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.progress import SilentProgress
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.check import check
+from starling.tools.lib.members import membership
+from starling.tools.lib.migration.fix import fix
+from starling.tools.lib.migration.move import Method, move_slots
+from starling.tools.lib.migration.plan import Move
+from starling.tools.lib.nodes.replicas import missing
+from starling.tools.lib.nodes.topology import Cluster, Member
 from starling.tools.sim.history import redis_cli
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.redundancy import is_replaceable

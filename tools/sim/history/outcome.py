@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from starling.tools.sim.history.state import RunState
-from starling.tools.sim.history.timeline import timeline
-from starling.tools.sim.linearizability import (
+from starling.tools.lib.histories.linearizability import (
     NEVER_US,
     READ_LIST,
     Appends,
@@ -15,6 +13,8 @@ from starling.tools.sim.linearizability import (
     first_violation,
     wrong_keys,
 )
+from starling.tools.sim.history.state import RunState
+from starling.tools.sim.history.timeline import timeline
 
 
 @dataclass

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from starling.tools.admin.client import ServerError
-from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.nodes.topology import Cluster, Member
 
 TIMEOUT_MS = 60_000
 """The default of redis-cli's --cluster-timeout, which it passes to MIGRATE as the timeout."""

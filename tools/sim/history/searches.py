@@ -13,13 +13,22 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from starling.tools.admin.client import Address, AdminError, Arg, ServerError, as_dict
+from starling.tools.lib.client.connection import Address, Arg, ServerError, as_dict
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.histories.linearizability import (
+    ACQUIRE,
+    APPEND,
+    DELETE,
+    READ,
+    READ_LIST,
+    WRITE,
+    Operation,
+)
+from starling.tools.lib.histories.recording import is_refused, tag_of
 from starling.tools.sim.history.clients import HistoryClient, retry
 from starling.tools.sim.history.migrations import open_slots
 from starling.tools.sim.history.state import POLL_MS, RunState
-from starling.tools.sim.linearizability import ACQUIRE, APPEND, DELETE, READ, READ_LIST, WRITE, Operation
 from starling.tools.sim.nodes.process import SimProcess
-from starling.tools.sim.recording import is_refused, tag_of
 
 _REQUESTS = {
     (ACQUIRE, "docs"): "FT.CREATE docs SCHEMA v TAG {} TAG",

@@ -12,10 +12,10 @@ from functools import partial
 from random import Random
 
 from starling.protocol.gossip.autopilot_state import Shape
+from starling.tools.lib.histories.linearizability import Operation
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import is_aimed, is_drawn
 from starling.tools.sim.history.machines import CLIENT_HOST, COPY, MAIN, OTHER, Fleet, Machine, Partitions
-from starling.tools.sim.linearizability import Operation
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
+from starling.tools.lib.histories.linearizability import NEVER_US, Operation
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.state import RunState
-from starling.tools.sim.linearizability import NEVER_US, Operation
 
 _LOG_LINE = re.compile(r"(\d+) (\S+) \d+:(\w) \d+ \w+ \d+ [\d:.]+ (.*)")
 _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")

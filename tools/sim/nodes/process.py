@@ -18,7 +18,7 @@ from typing import Any
 from greenlet import getcurrent, greenlet
 
 from starling.cluster.node.world import Link
-from starling.tools.admin.client import Address
+from starling.tools.lib.client.connection import Address
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.network import SimEndpoint, SimLink
 
@@ -225,6 +225,20 @@ def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]
     return [((host, port),)]
 
 
+_LIBRARIES = (
+    "console",
+    "client",
+    "nodes",
+    "monitoring",
+    "settings",
+    "health",
+    "autopilot",
+    "migration",
+    "members",
+)
+_SIMULATED_TOOLS = ("starling.tools.admin.", *(f"starling.tools.lib.{each}." for each in _LIBRARIES))
+
+
 @cache
 def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
     """Finds the admin tool modules that import something with a simulated version, so that it can be patched
@@ -233,6 +247,6 @@ def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
     The result is cached. `_modules_loaded` is only the cache key, so that the search is repeated after a new
     import.
     """
-    admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
+    admin = [module for name, module in sys.modules.items() if name.startswith(_SIMULATED_TOOLS)]
     names = "socket", "time", "ThreadPoolExecutor"
     return [(module, name) for module in admin for name in names if hasattr(module, name)]

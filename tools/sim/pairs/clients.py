@@ -10,7 +10,8 @@ import itertools
 from collections.abc import Iterator
 from contextlib import suppress
 
-from starling.tools.admin.client import AdminError, Client, ServerError
+from starling.tools.lib.client.connection import Client, ServerError
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.history.clients import REPLY_S, HistoryClient, keys_of, retry
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import SimHost

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection
 from contextlib import closing
 from functools import partial
 
-from starling.tools.admin.autopilot.control import Control
+from starling.tools.lib.autopilot.control import Control
 from starling.tools.sim.history import sickness
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.faults import Faults

@@ -6,9 +6,10 @@ import re
 from collections.abc import Callable
 from contextlib import closing
 
-from starling.tools.admin.autopilot.can_stop import read_answer
-from starling.tools.admin.autopilot.overview import read_overview
-from starling.tools.admin.client import NO_AUTH, AdminError, Client
+from starling.tools.lib.autopilot.can_stop import read_answer
+from starling.tools.lib.autopilot.overview import read_overview
+from starling.tools.lib.client.connection import NO_AUTH, Client
+from starling.tools.lib.errors import AdminError
 from starling.tools.sim.history.machines import ADMIN_HOST, Machine
 from starling.tools.sim.history.state import NotRecovered, RunState
 from starling.tools.sim.nodes.process import SimProcess

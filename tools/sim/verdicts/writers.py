@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from starling.tools.sim.history import json_lists
+from starling.tools.lib.histories import json_lists
+from starling.tools.lib.histories.linearizability import APPEND, NEVER_US
 from starling.tools.sim.history.clients import HistoryClient, keys_of
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
-from starling.tools.sim.linearizability import APPEND, NEVER_US
 from starling.tools.sim.nodes.process import SimProcess
 
 _STEADY_MS = NODE_TIMEOUT_MS * 3 // 2

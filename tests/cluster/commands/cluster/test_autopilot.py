@@ -9,8 +9,8 @@ from redis._parsers.helpers import parse_cluster_info
 
 from starling.protocol.gossip.autopilot_state import KEEP, Change, ChangeKind, Shape
 from starling.protocol.resp.types import LATER, OK, ErrorReply
-from starling.tools.admin.autopilot.status import parse_status
-from starling.tools.admin.client import as_dict, parse_fields
+from starling.tools.lib.client.connection import as_dict, parse_fields
+from starling.tools.lib.health.autopilot_status import parse_status
 from tests.support.local import Local
 from tests.support.managed import coordinator_of, id_of, spare_of, stable_cluster, wait_stable
 

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from starling.tools.backup.redis_indexes import create_requests
+from starling.tools.lib.bulk.indexes.redisearch import create_requests
 
 BASIC = "TYPE FLOAT32 DIM 16 DISTANCE_METRIC L2"
 

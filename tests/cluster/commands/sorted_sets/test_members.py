@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 

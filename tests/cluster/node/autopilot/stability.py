@@ -1,6 +1,6 @@
 """Waits until the autopilot of a simulated unsharded cluster has nothing left to do."""
 
-from starling.tools.admin.autopilot.status import parse_status
+from starling.tools.lib.health.autopilot_status import parse_status
 from tests.cluster.node.replication.unsharded import Unsharded
 
 

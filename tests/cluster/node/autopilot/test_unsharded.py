@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.admin.autopilot.status import parse_status
+from starling.tools.lib.health.autopilot_status import parse_status
 from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.autopilot.stability import stable, until_stable
 from tests.cluster.node.replication.shard import KEY

@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from starling.cluster.node.clients.ports import StartError
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.single import HOST, SingleNode
 from tests.support.process import Start
 

@@ -6,7 +6,7 @@ from starling.cluster.node.bus import bus
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import PLAIN_LINK
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.bus.bus_pair import BusPair, large_view, probe
 from tests.cluster.node.single import PORT, SingleNode
 from tests.cluster.node.standalone.clients import BUS, STANDALONE, Client

@@ -9,7 +9,7 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 from tests.support.oracle import Connection
 from tests.support.process import Start, ready
 from tests.tools.sim.nodes.hosts import new_world

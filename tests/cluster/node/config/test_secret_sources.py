@@ -14,7 +14,7 @@ from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.secret_sources import load_secrets
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ChangeRefused, OptionError, ServerOptions
-from starling.tools.up.ports import free_port
+from starling.tools.lib.local.ports import free_port
 from tests.support.process import Process, Start
 
 OLD, NEW = "o" * 16, "n" * 16

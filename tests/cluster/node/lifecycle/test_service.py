@@ -27,9 +27,9 @@ from starling.cluster.node.os.system import usable_cores
 from starling.cluster.node.os.tuning import mark_socket
 from starling.cluster.spec.option_kinds import parse_cpu_list
 from starling.cluster.spec.options import ServerOptions
-from starling.tools.admin.client import as_dict
-from starling.tools.up.certificates import Identity
-from starling.tools.up.ports import free_port
+from starling.tools.lib.client.connection import as_dict
+from starling.tools.lib.local.certificates import Identity
+from starling.tools.lib.local.ports import free_port
 from tests.conftest import real_server
 from tests.support.certificates import Certificates
 from tests.support.oracle import Oracle

@@ -12,8 +12,8 @@ import pytest
 
 from starling.cluster.node.os.system import open_descriptors
 from starling.cluster.node.os.world import OsWorld
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.processes import environment
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.processes import environment
 from tests.cluster.node.loops import run_until
 from tests.support.platforms import IS_LINUX
 

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from starling.cluster.node.os.heap import STEP_BYTES
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.lib.client.waiting import wait_until
 from tests.support.platforms import needs_glibc
 from tests.support.process import Start, ready
 

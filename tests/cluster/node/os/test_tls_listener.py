@@ -10,7 +10,7 @@ import pytest
 from starling.cluster.node.os import tls_listener
 from starling.cluster.node.os.memory import HANDSHAKE_BYTES_MAX, HANDSHAKE_OWN_BYTES_MAX
 from starling.cluster.node.os.world import OsWorld
-from starling.tools.up.certificates import Identity
+from starling.tools.lib.local.certificates import Identity
 from tests.cluster.node.loops import Recorder, run_until
 from tests.cluster.node.os.tls_options import options
 from tests.support.certificates import Certificates

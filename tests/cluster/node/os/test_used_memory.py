@@ -11,8 +11,8 @@ import pytest
 import redis
 
 from starling.testing import Server
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support import portable
 from tests.support.process import ROOT
 

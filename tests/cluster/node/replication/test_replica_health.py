@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from tests.cluster.node.replication.outages import UNKNOWN, WRONG_TYPE, replicate
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, is_down
 from tests.cluster.node.simulated import info_fields

@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.core.data.shared_content import SIZE_MAX
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.shared.cluster import Sharing, differences, user
 from tests.cluster.node.standalone.clients import Client

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from starling.cluster.node.config.file_check import READ_TIMEOUT_MS
-from starling.tools.admin.client import Client, as_dict
+from starling.tools.lib.client.connection import Client, as_dict
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 
 pytestmark = pytest.mark.slow

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.simulated import logged
 

@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.client import as_dict
+from starling.tools.lib.client.connection import as_dict
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.lifecycle.sickness import fail_saves
 from tests.cluster.node.simulated import break_link, config_set, info_fields

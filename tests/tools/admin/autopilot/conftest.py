@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pytest
 
-from starling.tools import subcommands
+from starling.tools.command_line import application as subcommands
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 

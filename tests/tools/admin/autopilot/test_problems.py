@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
-from starling.tools.admin.client import Client
+from starling.tools.lib.client.connection import Client
 from starling.tools.sim.nodes.aof_damage import damage_aof
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.outages import lose_primary_while_another_shard_is_stopped

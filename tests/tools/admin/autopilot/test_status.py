@@ -7,10 +7,15 @@ from dataclasses import replace
 import pytest
 
 from starling.protocol.gossip.autopilot_state import Shape
-from starling.tools.admin.autopilot.overview import overview_lines
-from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, UnsupportedError, read_status
-from starling.tools.admin.client import AdminError
-from starling.tools.admin.health.autopilot import AUTOPILOT_WARNING
+from starling.tools.lib.autopilot.overview import overview_lines
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.autopilot import AUTOPILOT_WARNING
+from starling.tools.lib.health.autopilot_status import (
+    AutopilotStatus,
+    MemberStatus,
+    UnsupportedError,
+    read_status,
+)
 from tests.tools.admin.fake_cluster import HOST, three_primaries
 
 A, B, C, D = (letter * 40 for letter in "abcd")

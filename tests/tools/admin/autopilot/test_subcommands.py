@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from starling.tools.admin.autopilot.control import Control
 from starling.tools.cli import main
+from starling.tools.lib.autopilot.control import Control
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from tests.support.managed import blank_nodes, coordinator_of, core_of, id_of, spare_of, stable_cluster
 from tests.tools.admin.autopilot.addresses import FIRST, at
@@ -160,7 +160,7 @@ def test_a_countdown_is_not_printed_every_second() -> None:
 
 def test_a_wait_that_returns_and_lasts_is_printed_again(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s, printed = [0.0], []
-    monkeypatch.setattr("starling.tools.admin.autopilot.control.clock_s", lambda: now_s[0])
+    monkeypatch.setattr("starling.tools.lib.autopilot.control.clock_s", lambda: now_s[0])
     control = Control(("10.0.0.1", PORT), report=printed.append)
     for line in ("settling", "electing", "settling", "electing", *["settling"] * 10):
         control._progress(line)
@@ -213,7 +213,7 @@ def test_an_interrupted_create_or_add_node_names_the_next_command(starling, monk
         ("membership", f"add-node {new} {FIRST}"),
     ):
         monkeypatch.setattr(
-            f"starling.tools.admin.members.{module}.save_views", Mock(side_effect=KeyboardInterrupt)
+            f"starling.tools.lib.members.{module}.save_views", Mock(side_effect=KeyboardInterrupt)
         )
         (command,) = re.findall("`starling (.*?)`", starling(cluster, line, code=130).err)
         monkeypatch.undo()

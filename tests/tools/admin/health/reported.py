@@ -1,9 +1,9 @@
 """Diagnoses a primary and its replica from the fields that they report."""
 
-from starling.tools.admin.health.diagnosis import diagnose
-from starling.tools.admin.health.reports import ClusterReport, NodeReport, status_from_view
-from starling.tools.admin.nodes.topology import parse_nodes
-from starling.tools.admin.settings.state import DIRECTIVE, NodeSettings
+from starling.tools.lib.health.diagnosis import diagnose
+from starling.tools.lib.health.reports import ClusterReport, NodeReport, status_from_view
+from starling.tools.lib.nodes.topology import parse_nodes
+from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
 
 LINES = (
     f"{'a' * 40} 10.0.0.1:7000@17000 {{}}master - 0 0 1 connected 0-16383",

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
-from starling.tools.admin.health.findings import Severity
-from starling.tools.admin.health.reference import declared_kinds
+from starling.tools.lib.health.findings import Severity
+from starling.tools.reference.findings import declared_kinds
 from tests.cluster.node.lifecycle.sickness import fail_saves
 from tests.cluster.node.monitoring.http_client import scrape
 from tests.cluster.node.replication.outages import UNKNOWN, WRONG_TYPE, replicate

@@ -6,9 +6,9 @@ from hashlib import sha256
 
 import pytest
 
-from starling.tools.admin.health.file_remedies import quoted
-from starling.tools.admin.health.files import file_findings
-from starling.tools.admin.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings
+from starling.tools.lib.health.file_remedies import quoted
+from starling.tools.lib.health.files import file_findings
+from starling.tools.lib.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings
 from tests.cluster.node.shared.cluster import Sharing
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.support.process import output_of

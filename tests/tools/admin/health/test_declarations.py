@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from starling.tools.admin.health.reference import declared_kinds
+from starling.tools.reference.findings import declared_kinds
 
 
 def test_every_code_is_unique_and_has_a_test():

@@ -6,9 +6,9 @@ import pytest
 
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.protocol.search_definitions import Definitions
-from starling.tools.admin.common.units import show_bytes
-from starling.tools.admin.health import reading
-from starling.tools.admin.health.reports import ClusterReport
+from starling.tools.lib.console.units import show_bytes
+from starling.tools.lib.health import reading
+from starling.tools.lib.health.reports import ClusterReport
 from tests.cluster.node.replication.shard import put_files
 from tests.support.search_shards import CREATE, Shards, names
 from tests.tools.admin.autopilot.addresses import at

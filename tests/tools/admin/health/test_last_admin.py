@@ -2,9 +2,9 @@
 
 import pytest
 
-from starling.tools.admin.health.files import file_findings
-from starling.tools.admin.health.settings import drift
-from starling.tools.admin.settings.state import USER, FileEntry, FileStatus, NodeSettings
+from starling.tools.lib.health.files import file_findings
+from starling.tools.lib.health.settings import drift
+from starling.tools.lib.settings.state import USER, FileEntry, FileStatus, NodeSettings
 
 ADMIN, OFF = "on #same ~* +@all", "off nopass +@all"
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from starling.tools.admin.health.files import file_findings
-from starling.tools.admin.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
+from starling.tools.lib.health.files import file_findings
+from starling.tools.lib.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.tools.admin.health.console import Console
 

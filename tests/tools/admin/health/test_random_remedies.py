@@ -14,7 +14,7 @@ import pytest
 from starling.cluster.node.config.acl_file import define_users
 from starling.cluster.session.acl.rules import find_command
 from starling.cluster.session.acl.users import Users
-from starling.tools.admin.health.file_remedies import quoted
+from starling.tools.lib.health.file_remedies import quoted
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
 from tests.tools.admin.health.console import Console
 

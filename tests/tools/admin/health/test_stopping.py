@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from starling.cluster.server.memory_accounting import Allocated
-from starling.tools.admin.health import reading
+from starling.tools.lib.health import reading
 from tests.cluster.node.autopilot.managed import KEYS, Managed
 from tests.cluster.node.autopilot.stability import stable
 from tests.cluster.node.lifecycle.sickness import fail_saves, repair

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.admin.autopilot import subcommands
+from starling.tools.admin import autopilot_subcommands as subcommands
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.shared.configured import Configured
 from tests.support.managed import coordinator_of, stable_cluster

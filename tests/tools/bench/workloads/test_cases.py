@@ -15,7 +15,6 @@ import pytest
 import starling.cluster.commands  # noqa: F401 - importing it registers all commands
 from starling.cluster.spec.command import COMMANDS as SPECS
 from starling.cluster.spec.command import CommandSpec
-from starling.tools.admin.client import info
 from starling.tools.bench.servers import STARLING, Program
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
@@ -28,6 +27,7 @@ from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.sections import row_ids
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load
+from starling.tools.lib.client.connection import info
 from tests.parity.drive import DATA_GROUPS
 from tests.support.peers import NEWEST, peer_program
 

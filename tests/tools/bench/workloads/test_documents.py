@@ -7,7 +7,6 @@ import shlex
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.records import WORKLOADS, Record
 from starling.tools.bench.results import Plan, row_of
 from starling.tools.bench.servers import STARLING, Program
@@ -15,6 +14,7 @@ from starling.tools.bench.workloads.documents import CASES, document_ids, run_do
 from starling.tools.bench.workloads.overview import paragraphs
 from starling.tools.bench.workloads.peers import MODULES_VARIABLE, with_modules_server
 from starling.tools.bench.workloads.report import headlines, summary
+from starling.tools.lib.errors import AdminError
 
 
 def test_documents_differ_and_have_the_size_in_their_id() -> None:

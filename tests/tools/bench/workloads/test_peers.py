@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.client import AdminError
 from starling.tools.bench.servers import Program
 from starling.tools.bench.workloads.peers import newest_peers
+from starling.tools.lib.errors import AdminError
 
 
 def install(folder: Path, program: str, version_text: str) -> tuple[str]:

@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.admin.client import info
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import STARLING
 from starling.tools.bench.workloads.cpu import measure
 from starling.tools.bench.workloads.production import ALL_SETTINGS, apply, production_ids, run_production
 from starling.tools.bench.workloads.report import headlines
 from starling.tools.bench.workloads.targets import fresh_targets, load
+from starling.tools.lib.client.connection import info
 from tests.tools.bench.workloads.rows import row
 
 PLAN = Plan([STARLING], 1, 0.01, 2000, requests=200)

@@ -19,7 +19,7 @@ from starling.tools.bench.servers import Program
 from starling.tools.bench.workloads import run
 from starling.tools.bench.workloads.sections import WORKLOADS
 from starling.tools.cli import main
-from starling.tools.up.processes import NODE_COMMAND
+from starling.tools.lib.local.processes import NODE_COMMAND
 
 
 @pytest.fixture(autouse=True)

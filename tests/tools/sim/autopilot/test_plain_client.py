@@ -3,9 +3,9 @@
 import pytest
 
 from starling.cluster.node.clients import stalls
+from starling.tools.lib.histories.linearizability import INCREMENT, PipelinedOperation, is_linearizable
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import select
-from starling.tools.sim.linearizability import INCREMENT, PipelinedOperation, is_linearizable
 from starling.tools.sim.nodes.world import _GuardedEndpoint
 
 

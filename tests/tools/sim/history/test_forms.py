@@ -2,8 +2,8 @@
 
 import random
 
-from starling.tools.admin.client import Client
-from starling.tools.sim.history.forms import draw_form
+from starling.tools.lib.client.connection import Client
+from starling.tools.lib.histories.forms import draw_form
 from starling.tools.sim.history.kinds import DEFAULT
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.process import SimProcess

@@ -8,7 +8,7 @@ import pytest
 
 from starling.cluster.store import dump
 from starling.cluster.store.json.document import Document
-from starling.tools.sim.history import json_lists
+from starling.tools.lib.histories import json_lists
 from starling.tools.sim.history.kinds import select
 from starling.tools.sim.history.run import try_history
 from tests.support.seeds import known_first

@@ -5,10 +5,10 @@ import time
 
 import pytest
 
-from starling.tools.admin import client
-from starling.tools.admin.client import Client, UnreachableError
-from starling.tools.admin.common import waiting
-from starling.tools.admin.members import form
+from starling.tools.lib.client import connection as client
+from starling.tools.lib.client import waiting
+from starling.tools.lib.client.connection import Client, UnreachableError
+from starling.tools.lib.members import form
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from typer.testing import CliRunner
 
-from starling.tools.admin.health import stopping, writes
+from starling.tools.lib.health import stopping, writes
 from starling.tools.sim.subcommands import app
 from starling.tools.sim.verdicts import questions
 from starling.tools.sim.verdicts.run import try_verdicts

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.admin.monitoring.timeline import Timeline, describe_event, parse_observation
+from starling.tools.lib.monitoring.timeline import Timeline, describe_event, parse_observation
 from tests.cluster.core.failover.elections.fast_failover import TIMEOUT_MS, fast, kill_and_time
 
 pytestmark = pytest.mark.slow

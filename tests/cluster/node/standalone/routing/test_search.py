@@ -8,8 +8,8 @@ from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.search.catalog import Catalog
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.protocol.gossip.capabilities import Capability
-from starling.tools.admin.client import ServerError
-from starling.tools.admin.migration.retry import is_transient
+from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.nodes.retry import is_transient
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import config_set, crash_all, is_error, restart, start_all

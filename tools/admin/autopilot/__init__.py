@@ -1,1 +1,0 @@
-"""The subcommands for a self-managing cluster: status, scale, drain, pause and resume."""

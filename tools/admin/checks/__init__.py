@@ -1,1 +1,0 @@
-"""The checks that run before and after a change to a cluster."""

@@ -1,1 +1,0 @@
-"""What all admin tools use: waiting, progress, units and slot ranges."""

@@ -1,1 +1,0 @@
-"""Shows what a cluster is doing, for `starling events` and `starling hot`."""

@@ -1,1 +1,0 @@
-"""Reads the state of a cluster's nodes."""

@@ -1,0 +1,1 @@
+"""Parses the command line of `starling`, and runs the chosen subcommand."""

@@ -1,0 +1,1 @@
+"""The libraries on which the subcommands stand. docs/internals/architecture.md lists their layers."""

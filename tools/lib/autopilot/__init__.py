@@ -1,0 +1,1 @@
+"""Steers a self-managing cluster, and reports on it."""

@@ -1,0 +1,1 @@
+"""Reads and writes keys in bulk, with Starling, Redis and Valkey."""

@@ -1,0 +1,1 @@
+"""Carries the definitions of search indexes from one server to another."""

@@ -1,0 +1,1 @@
+"""Gets keys from servers and files: snapshots, replication streams and RDB files."""

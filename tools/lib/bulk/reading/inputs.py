@@ -1,0 +1,255 @@
+"""The files of a restore: finds them, and yields the keys that are to be restored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import chain
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+from starling.protocol.aof_manifest import CorruptManifest, parse_manifest
+from starling.protocol.glob import matcher
+from starling.protocol.keyslot import key_slot
+from starling.protocol.rdb.errors import UnsupportedKey
+from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
+from starling.protocol.search_definitions import AUX_FIELD, NO_DEFINITIONS, Definitions
+from starling.tools.lib.bulk.indexes.definitions import merged
+from starling.tools.lib.bulk.reading import shared_state
+from starling.tools.lib.bulk.reading.large_key import LargeKey
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import ALL_SLOTS
+from starling.tools.lib.settings.state import Entries
+from starling.tools.lib.storage import manifest
+from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
+
+Key: TypeAlias = KeyRecord | LargeKey | UnsupportedKey
+AOF_ADVICE = "To restore an AOF, start a node from it and back up that node"
+
+
+@dataclass
+class InputFile:
+    """An RDB file, with its entry if it belongs to a backup."""
+
+    rdb: RdbFile
+    entry: ShardEntry | None = None
+    owned: frozenset[int] | None = None
+    """The slots of the shard that has just sent the file, if it belongs to no backup."""
+    backup_files: int = 0
+    """How many files its backup has."""
+    skipped: Container[bytes] = ()
+    """The keys to leave out, in any database."""
+    has_indexes: bool = True
+    """Whether its definitions of search indexes count."""
+
+    @property
+    def slots(self) -> frozenset[int]:
+        """The slots whose keys count. A shard may also hold outdated keys of slots that it does not own."""
+        if self.entry is None:
+            return ALL_SLOTS if self.owned is None else self.owned
+        return frozenset(slot for first, last in self.entry.slots for slot in range(first, last + 1))
+
+    @property
+    def lacks_aof_increments(self) -> bool:
+        """Whether this is the base file of an AOF whose incremental files hold later writes."""
+        path = self.rdb.path
+        for listing in path.parent.glob("*.manifest"):
+            with suppress(OSError, CorruptManifest):
+                aof = parse_manifest(listing.read_bytes())
+                if aof.base is not None and aof.base.name == path.name:
+                    return any((path.parent / each.name).stat().st_size for each in aof.increments)
+        return False
+
+    def definitions(self) -> Definitions:
+        """Raises AdminError if the definitions of the search indexes are damaged."""
+        if self.entry is not None and self.entry.indexes:
+            return Definitions(self.entry.index_requests())
+        for part in self.rdb.parts():
+            if not isinstance(part, AuxField):
+                break
+            if part.name == AUX_FIELD:
+                try:
+                    return Definitions.decode(part.value)
+                except ValueError as error:
+                    raise AdminError(f"{self.rdb.path}: {error}") from error
+        return NO_DEFINITIONS
+
+    def check(self) -> None:
+        """Raises AdminError if the file's size or checksums are wrong."""
+        path, entry = self.rdb.path, self.entry
+        if entry is not None and self.rdb.size != entry.bytes:
+            raise AdminError(f"{path} is damaged: it has {self.rdb.size} bytes instead of {entry.bytes}")
+        sha256 = self.rdb.checked_sha256()
+        if entry is not None and sha256 != entry.sha256:
+            raise AdminError(f"{path} is damaged: its SHA-256 checksum differs from the manifest's")
+
+
+class IndexSource(NamedTuple):
+    """The definitions in some `files` of one cluster or server. `backup_files` is 0 without a manifest."""
+
+    definitions: Definitions
+    files: int
+    backup_files: int
+
+    def lacks_shards(self, target_shards: int) -> bool:
+        """Without a manifest, a sharded cluster is taken to have as many shards as the target."""
+        return self.files < (self.backup_files or (target_shards if self.definitions.stamp.origin else 0))
+
+
+class Inputs:
+    """The files that the command line names, or the InputFile of each shard of one cluster.
+
+    `database`, if set, selects one database of theirs. `patterns` select keys, and leave out functions and
+    indexes. `shared` has the users and settings that belong to files without a manifest.
+    """
+
+    def __init__(
+        self,
+        sources: Sequence[Path | InputFile],
+        database: int | None,
+        patterns: Sequence[bytes] = (),
+        shared: Entries | None = None,
+    ) -> None:
+        self.manifests: dict[Path, Manifest] = {}
+        """The manifests of the backups that were named as a whole."""
+        files: list[InputFile] = []
+        for each in sources:
+            files += (
+                self._expand(each) if isinstance(each, Path) else [replace(each, backup_files=len(sources))]
+            )
+        self.files = [*{file.rdb.path.resolve(): file for file in files}.values()]
+        self.total_bytes = sum(file.rdb.size for file in self.files)
+        self.database = database
+        self.patterns = patterns
+        self._matchers = [*map(matcher, patterns)]
+        self._shared = shared or {}
+        self.current = self.files[0]
+        """The file that is being read."""
+        self.stray_key: tuple[InputFile, bytes] | None = None
+        """A key that was left out because its shard does not own the slot."""
+        self._done_bytes = 0
+
+    def _expand(self, path: Path) -> list[InputFile]:
+        if not path.exists():
+            raise AdminError(f"{path} does not exist")
+        if path.is_dir() or path.name == manifest.NAME:
+            return self._backup(path if path.is_dir() else path.parent)
+        if path.suffix == ".partial":
+            raise AdminError(f"{path} belongs to an unfinished backup")
+        beside = path.with_name(manifest.NAME)
+        is_shard = path.name.startswith("shard-") and beside.exists()
+        entries = read_manifest(beside).shards if is_shard else []
+        name = path.name.removesuffix(".gz")
+        entry = next((each for each in entries if each.file == name), None)
+        return [InputFile(RdbFile(path), entry, backup_files=len(entries) if entry else 0)]
+
+    def _backup(self, folder: Path) -> list[InputFile]:
+        if not (folder / manifest.NAME).exists():
+            if any(folder.glob("*.aof.manifest")):
+                raise AdminError(f"{folder} holds an AOF. {AOF_ADVICE}")
+            raise AdminError(
+                f"{folder} is not a complete backup: it has no {manifest.NAME}. "
+                "To load other RDB files, name the files themselves"
+            )
+        content = self.manifests[folder] = read_manifest(folder / manifest.NAME)
+        return [
+            InputFile(RdbFile(_shard_file(folder, entry)), entry, backup_files=len(content.shards))
+            for entry in content.shards
+        ]
+
+    @property
+    def has_shared(self) -> bool:
+        return bool(self._shared) or any(each.shared_sha256 for each in self.manifests.values())
+
+    def shared_entries(self) -> Entries:
+        """Returns the users and settings. Raises AdminError if they are damaged."""
+        entries = shared_state.portable(self._shared)
+        for folder, each in self.manifests.items():
+            if each.shared_sha256:
+                entries |= shared_state.load(folder, each.shared_sha256)
+        return entries
+
+    def matches(self, key: bytes) -> bool:
+        return any(matches(key) for matches in self._matchers)
+
+    @property
+    def may_overlap(self) -> bool:
+        """Whether a key may occur twice. The files of one backup have disjoint slots."""
+        if any(file.entry is None and file.owned is None for file in self.files):
+            return True
+        slots = [file.slots for file in self.files]
+        return sum(map(len, slots)) > len(frozenset().union(*slots))
+
+    @property
+    def done_bytes(self) -> int:
+        """How far the current pass over the files has come."""
+        return self._done_bytes + self.current.rdb.offset
+
+    def index_sources(self) -> list[IndexSource]:
+        """Returns the definitions of each backup, cluster or server. Indexes cover only database 0.
+
+        Of one cluster's shards, only the newest definitions count: older ones may have a dropped index.
+        """
+        by_source: dict[object, list[tuple[Definitions, InputFile]]] = {}
+        for file in () if self.database or self.patterns else self.files:
+            definitions = file.definitions() if file.has_indexes else NO_DEFINITIONS
+            loose = definitions.stamp.origin or file.rdb.path
+            source = file.rdb.path.parent if file.entry or file.owned is not None else loose
+            by_source.setdefault(source, []).append((definitions, file))
+        sources = []
+        for found in by_source.values():
+            newest, file = max(found, key=lambda each: (each[1].has_indexes, each[0].version))
+            sources.append(IndexSource(newest, len(found), file.backup_files))
+        return sources
+
+    def index_requests(self) -> list[list[bytes]]:
+        """Returns the requests that create the search indexes of all files."""
+        return merged(each.definitions for each in self.index_sources())
+
+    def keys(
+        self, file: InputFile, on_library: Callable[[bytes], None] = lambda _: None
+    ) -> Iterator[tuple[int, Key]]:
+        """Yields a file's keys with their slots, and passes the code of its libraries to `on_library`."""
+        self.current, slots, skipped = file, file.slots, file.skipped
+        self._done_bytes = sum(each.rdb.size for each in self.files[: self.files.index(file)])
+        for part in file.rdb.parts():
+            if type(part) is KeyRecord or isinstance(part, (LargeKey, UnsupportedKey)):
+                if (slot := key_slot(part.key)) not in slots:
+                    self.stray_key = file, part.key
+                elif part.key not in skipped:
+                    yield slot, part
+            elif isinstance(part, FunctionLibrary) and not self.patterns:
+                on_library(part.code)
+
+    def all_keys(self) -> Iterator[tuple[int, Key]]:
+        """Yields the keys of all files. A key's number is its position here, counted from 1."""
+        return chain.from_iterable(map(self.keys, self.files))
+
+    def selected_keys(self, skipped: Iterator[int]) -> Iterator[tuple[int, Key]]:
+        """Yields the selected keys, except those with the ascending `skipped` numbers."""
+        first_skipped = next(skipped, 0)
+        if not first_skipped and self.database is None and not self.patterns:
+            return self.all_keys()
+        return self._filtered(first_skipped, skipped)
+
+    def _filtered(self, next_skipped: int, skipped: Iterator[int]) -> Iterator[tuple[int, Key]]:
+        for number, (slot, key) in enumerate(self.all_keys(), 1):
+            if number == next_skipped:
+                next_skipped = next(skipped, 0)
+            elif self.patterns and not self.matches(key.key):
+                continue
+            elif self.database is None:
+                yield slot, key
+            elif key.database == self.database:
+                key.database = 0
+                yield slot, key
+
+
+def _shard_file(folder: Path, entry: ShardEntry) -> Path:
+    """Returns a file of a backup, which may have been gzipped since."""
+    for path in (folder / entry.file, folder / f"{entry.file}.gz"):
+        if path.exists():
+            return path
+    raise AdminError(f"{folder} is not a complete backup: {entry.file} is missing")

@@ -1,0 +1,48 @@
+"""What `backup`, `restore` and `import` share on the command line: arguments, advice and exit codes."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Annotated
+
+import typer
+
+from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.nodes.preflight import DeniedError
+
+INCOMPLETE = 3
+"""The exit code of a restore or import that failed after it had begun to write."""
+RESTORE_RULES = (
+    "~* +@read +@write +@connection +info +time +cluster|nodes +cluster|shards +config|get +function|list"
+)
+
+Server = Annotated[
+    str,
+    typer.Argument(
+        metavar="HOST:PORT", help="Any node of the cluster, or a standalone server.", show_default=False
+    ),
+]
+
+
+def explain(error: BaseException, acl_rules: str) -> str:
+    """Returns an error's message, with advice for the error replies that the user can do something about."""
+    is_denied = isinstance(error, DeniedError) and error.denial.by_acl
+    advice = {
+        "NOPERM": f"The user needs the ACL rules `{acl_rules}`",
+        "NOAUTH": "Pass --password or set REDISCLI_AUTH",
+        "OOM": "Raise the target's maxmemory, or add shards",
+    }.get(error.code if isinstance(error, ServerError) else "NOPERM" if is_denied else "")
+    return str(error).rstrip(".") + (f". {advice}" if advice else "")
+
+
+@contextmanager
+def rare_collections() -> Iterator[None]:
+    """Stops the garbage collector from rescanning every batch of keys, which forms no reference cycles."""
+    previous = gc.get_threshold()
+    gc.set_threshold(100_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*previous)

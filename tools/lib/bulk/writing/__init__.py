@@ -1,0 +1,1 @@
+"""Writes keys to the shards that own them, and verifies them."""

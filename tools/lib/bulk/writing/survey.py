@@ -1,0 +1,169 @@
+"""Reads all files of a restore before anything is written, and finds what the target could not take."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from starling.protocol.rdb.errors import CorruptPayload, UnsupportedKey
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
+from starling.tools.lib.bulk.indexes.definitions import Requests
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.large_key import LargeKey
+from starling.tools.lib.bulk.reading.rdb_file import UnreadableFileError
+from starling.tools.lib.bulk.writing import values
+from starling.tools.lib.bulk.writing.duplicates import Duplicates
+from starling.tools.lib.bulk.writing.functions import Libraries, library_name
+from starling.tools.lib.bulk.writing.large_values import (
+    LARGE_BYTES,
+    needs_pieces,
+    piece_commands,
+    stream_frame,
+)
+from starling.tools.lib.bulk.writing.target import Target
+from starling.tools.lib.console.stages import Findings, Stage
+from starling.tools.lib.errors import AdminError
+
+_KEY_BYTES = 24
+"""No server stores a key with less overhead."""
+_INTEGER_BYTES = 20
+"""A string of up to this length may be stored as an integer."""
+
+
+class Survey:
+    """What the files hold. Call run() once, and close() when the restore is over."""
+
+    def __init__(self, inputs: Inputs, target: Target) -> None:
+        self.keys: dict[int, int] = defaultdict(int)
+        """The number of unexpired keys for each database of the target."""
+        self.expired = 0
+        self.superseded = 0
+        """The number of keys that occur again in a later file."""
+        self.slot_keys: dict[int, bytes] = {}
+        """One key of each slot that has any."""
+        self.slot_bytes: dict[int, int] = defaultdict(int)
+        """The least memory that each slot needs on any server."""
+        self.commands: set[str] = set()
+        """The commands that write and compare the keys."""
+        self.has_large_values = False
+        self.largest_bytes = 0
+        """The size of the longest string or element."""
+        self.libraries: Libraries = {}
+        self.ambiguous_libraries: set[str] = set()
+        self.indexes: Requests = []
+        self.unsupported = Findings()
+        self.unfit = Findings()
+        """The keys that Starling can read, but that this target cannot hold."""
+        self._inputs = inputs
+        self._target = target
+        self._duplicates = Duplicates() if inputs.may_overlap else None
+        self._number = 0
+
+    def close(self) -> None:
+        if self._duplicates is not None:
+            self._duplicates.close()
+
+    def skipped(self) -> Iterator[int]:
+        """Yields the numbers of the keys that a later file supersedes, for Inputs.selected_keys()."""
+        return iter(()) if self._duplicates is None else self._duplicates.superseded()
+
+    def run(self, stage: Stage) -> None:
+        """Raises AdminError if a file is damaged."""
+        for file in self._inputs.files:
+            file.rdb.relaxed = self._target.accepts_unknown_rdb
+            file.check()
+            before = self._number
+            try:
+                self._read(file, stage)
+            except CorruptPayload as error:
+                raise UnreadableFileError(file.rdb.path, f"a large value is damaged: {error}") from error
+            keys = self._number - before
+            if file.entry is not None and file.entry.keys not in (None, keys):
+                raise AdminError(f"{file.rdb.path} has {keys} keys, but the manifest says {file.entry.keys}")
+        self.indexes = self._inputs.index_requests()
+        if self._duplicates is not None:
+            self.superseded = self._duplicates.finish()
+
+    def _read(self, file: InputFile, stage: Stage) -> None:
+        patterns, selected, now_ms = self._inputs.patterns, self._inputs.database, self._target.now_ms()
+        limit = min(LARGE_BYTES, self._target.reply_limit.size_bytes)
+        for slot, key in self._inputs.keys(file, self._add_library):
+            self._number += 1
+            stage.keys += 1
+            if selected is not None and key.database != selected:
+                continue
+            if patterns and not self._inputs.matches(key.key):
+                continue
+            if isinstance(key, UnsupportedKey):
+                self.unsupported.add(key.database, key.key, key.type_name)
+                continue
+            if type(key) is KeyRecord and (name := self._target.missing_type(key.record)):
+                self.unsupported.add(key.database, key.key, f"{name}, which the target lacks")
+                continue
+            if key.expire_ms and key.expire_ms <= now_ms:
+                self.expired += 1
+                continue
+            self.keys[key.database if selected is None else 0] += 1
+            self.slot_keys[slot] = key.key
+            self.slot_bytes[slot] += len(key.key) + _KEY_BYTES
+            if self._duplicates is not None:
+                self._duplicates.add(self._number, key.database, key.key)
+            if (
+                type(key) is KeyRecord
+                and type(key.record) is bytes
+                and len(key.record) + len(key.key) < limit
+                and "SET" in self.commands
+            ):
+                if len(key.record) > _INTEGER_BYTES:
+                    self.slot_bytes[slot] += len(key.record)
+            elif problem := self._examine(slot, key):
+                self.unfit.add(key.database, key.key, problem)
+
+    def _add_library(self, code: bytes) -> None:
+        name = library_name(code)
+        if self.libraries.get(name, code) != code:
+            self.ambiguous_libraries.add(name)
+        self.libraries[name] = code
+
+    def _examine(self, slot: int, key: KeyRecord | LargeKey) -> str:
+        """Records what the key needs. Returns why the target cannot hold it, or ""."""
+        target = self._target
+        string_bytes, total_bytes, largest = 0, 0, len(key.key)
+        for index, piece in enumerate([key.record] if isinstance(key, KeyRecord) else key.pieces()):
+            if self._needs_field_expiry(piece):
+                return "the target does not support hash field TTLs"
+            if not index:
+                self._add_commands(key, piece)
+            sizes = [*map(len, values.elements(piece))]
+            total_bytes += sum(sizes)
+            if isinstance(piece, bytes):
+                string_bytes += len(piece)
+            else:
+                largest = max([largest, *sizes])
+            if isinstance(piece, StreamRecord):  # Its entries share their field names in memory.
+                if piece.groups and not index:
+                    largest = max(largest, len(stream_frame(piece, target)))
+            elif not (isinstance(piece, ListRecord) and target.may_compress_lists):
+                self.slot_bytes[slot] += sum([size if size > _INTEGER_BYTES else 1 for size in sizes])
+        self.largest_bytes = max(self.largest_bytes, largest, string_bytes)
+        for size, limit in (
+            (string_bytes, target.string_limit),
+            (largest, target.request_limit),
+            (max(largest, min(total_bytes, LARGE_BYTES)), target.reply_limit),
+        ):
+            if size > limit.size_bytes:
+                return f"needs a {limit.directive} of {size:,} bytes"
+        return ""
+
+    def _add_commands(self, key: KeyRecord | LargeKey, piece: Record) -> None:
+        if isinstance(key, KeyRecord) and not needs_pieces(piece, values.weight(piece)):
+            self.commands.update(values.commands(key))
+        else:
+            self.has_large_values = True
+            self.commands.update(piece_commands(piece), ["PEXPIREAT"] if key.expire_ms else [])
+
+    def _needs_field_expiry(self, piece: Record) -> bool:
+        if self._target.has_field_expiry or not isinstance(piece, HashRecord) or not piece.expiries:
+            return False
+        return max(piece.expiries.values()) > self._target.now_ms()

@@ -1,0 +1,104 @@
+"""Finds the nodes whose search indexes are missing, different, incomplete or still being built."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from starling.tools.lib.console.units import counted
+from starling.tools.lib.health.autopilot_status import MemberStatus
+from starling.tools.lib.health.findings import Finding, Kind, Severity
+from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
+
+INDEXES_DIFFER = Kind(
+    "indexes-differ",
+    Severity.ERROR,
+    "A shard lacks a search index or alias, or has an outdated one",
+    "Send a change without effect, which updates all shards or replies with what prevents that",
+    is_rechecked=True,
+)
+REPLICA_INDEXES_DIFFER = Kind(
+    "replica-indexes-differ",
+    Severity.WARNING,
+    "A replica is in sync, but its search indexes differ from its primary's",
+    "Upgrade the replica if its release is older, and restart it without its RDB and AOF files",
+    is_rechecked=True,
+)
+INDEX_BUILDING = Kind(
+    "index-building",
+    Severity.WARNING,
+    "A node is building a search index, so queries that need this node wait or time out",
+    "Wait for the build to finish",
+)
+INDEXING_FAILURES = Kind(
+    "indexing-failures",
+    Severity.INFO,  # The count never falls, so a warning would outlast the repair.
+    "A primary has failed to index a document since it started, so searches may miss that document",
+    "Find the last error and its key under `Index Errors` in each index's `FT.INFO`, and correct that key",
+)
+
+_VERSION = "search_definitions_version"
+STAMP_DIGITS = 32
+"""The rest of a version is a digest of the definitions."""
+
+
+def find(report: ClusterReport) -> Iterator[Finding]:
+    yield from _failures(report)
+    primaries = [each for each in report.owners if _is_comparable(report.of(each))]
+    if not primaries:
+        return
+    newest = max(primaries, key=lambda each: report.of(each).fields[_VERSION])
+    for primary in primaries:
+        if text := _difference(report, primary, newest):
+            command = f"redis-cli -h {newest.ip} -p {newest.port} FT._ALIASDELIFX no-such-alias"
+            yield INDEXES_DIFFER.found([primary], text, command=command)
+    members = [*primaries]
+    for primary in primaries:
+        for replica in report.replicas(primary):
+            if _is_comparable(node := report.of(replica)):
+                members.append(replica)
+                if _has_caught_up(node, report.of(primary)) and (
+                    text := _difference(report, replica, primary)
+                ):
+                    yield REPLICA_INDEXES_DIFFER.found([replica], text)
+    if building := [each for each in members if report.of(each).number("search_indexes_building")]:
+        percent = min(report.of(each).number("search_build_percent") for each in building)
+        text = f"Search indexes are still being built on {names(building)} (at least {percent}% done)"
+        if age_s := max(report.of(each).number("search_build_seconds") for each in building):
+            text += f". The oldest build began {age_s:,} s ago"
+        yield INDEX_BUILDING.found(building, text)
+
+
+def _failures(report: ClusterReport) -> Iterator[Finding]:
+    """A replica fails on the same documents as its primary, so only the primaries count."""
+    counts = {each: each.indexes.failures for each in report.owners if each.indexes}
+    if failing := [each for each, count in counts.items() if count]:
+        total = counted(sum(counts.values()), "indexing failure")
+        text = f"Searches may miss some documents: {total} since startup on {names(failing)}"
+        command = f"redis-cli -h {failing[0].ip} -p {failing[0].port} FT.INFO INDEX"
+        yield INDEXING_FAILURES.found(failing, text, command=command)
+
+
+def _is_comparable(node: NodeReport) -> bool:
+    """An older release reports no version. A node that is cut off or syncing has a finding for that."""
+    is_linked = node.fields.get("master_link_status", "up") == "up"
+    return _VERSION in node.fields and node.is_ok and is_linked and not node.is_loading
+
+
+def _has_caught_up(replica: NodeReport, primary: NodeReport) -> bool:
+    """Under load the offsets rarely match. The stamps do, but only a sharded cluster has them."""
+    stamp = primary.fields[_VERSION][:STAMP_DIGITS]
+    if stamp.strip("0"):
+        return replica.fields[_VERSION].startswith(stamp)
+    return replica.number("master_repl_offset") >= primary.number("master_repl_offset")
+
+
+def _difference(report: ClusterReport, member: MemberStatus, model: MemberStatus) -> str:
+    nodes = report.of(member), report.of(model)
+    if len({each.fields[_VERSION][STAMP_DIGITS:] for each in nodes}) == 1:
+        return ""
+    held, wanted = (each.number("search_number_of_indexes") for each in nodes)
+    if held == wanted:
+        return f"{member.name} defines a search index or alias differently from {model.name}"
+    return (
+        f"{member.name} has {counted(held, 'search index', 'search indexes')}, but {model.name} has {wanted}"
+    )

@@ -1,0 +1,1 @@
+"""Records the operations of clients, and checks them for linearizability."""

@@ -1,0 +1,1 @@
+"""Runs nodes and clusters as processes on this machine."""

@@ -1,0 +1,132 @@
+"""The directives of a local unsharded cluster, and any cluster's ports for plain clients.
+
+In a cluster's options, a directive such as standalone-port has the first node's port. The other nodes follow
+at the same distances as their cluster ports.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from typing import NamedTuple
+
+from starling.tools.lib.client.connection import Access, Address, Client, show
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.ports import BUS_OFFSET, LAST, require_unused
+
+REPLICAS_MIN = 2
+"""With fewer, the survivors of a failure are no majority."""
+_FIRST_PORTS = (6379, 26379)
+SETTLE_MS = 500
+
+
+class PlainPorts(NamedTuple):
+    """A node's standalone-port, sentinel-port and standalone-replica-port, or their TLS forms. 0 is none."""
+
+    standalone: int = 0
+    sentinel: int = 0
+    replica: int = 0
+
+    def directives(self, *, tls: bool) -> dict[str, str]:
+        return {name: str(port) for name, port in zip(port_names(tls=tls), self, strict=True) if port}
+
+
+def port_names(*, tls: bool) -> list[str]:
+    """Returns the directives for the fields of PlainPorts."""
+    return [f"{name}{'-tls' * tls}-port" for name in ("standalone", "sentinel", "standalone-replica")]
+
+
+PORT_DIRECTIVES = (*port_names(tls=False), *port_names(tls=True))
+
+
+def is_unsharded(options: Mapping[str, str]) -> bool:
+    return options.get("cluster-unsharded", "").lower() == "yes"
+
+
+def require_consistent(given: Mapping[str, str], *, unsharded: bool, tls: bool) -> None:
+    """Raises AdminError for an option that contradicts the kind of cluster."""
+    if "cluster-unsharded" in given and is_unsharded(given) != unsharded:
+        raise AdminError(f"cluster-unsharded={given['cluster-unsharded']} contradicts an unsharded cluster")
+    for name in filter(given.__contains__, PORT_DIRECTIVES):
+        if not unsharded and name not in ("standalone-port", "standalone-tls-port"):
+            raise AdminError(f"{name} needs a cluster that was created with --unsharded")
+        if name not in port_names(tls=tls):
+            instead = port_names(tls=tls)[port_names(tls=not tls).index(name)]
+            raise AdminError(
+                f"{name} does not fit a cluster {'with' if tls else 'without'} --tls: use {instead}"
+            )
+        least = int(unsharded and name == port_names(tls=tls)[0])
+        if not re.fullmatch(r"[0-9]{1,5}", given[name]) or not least <= int(given[name]) <= LAST + BUS_OFFSET:
+            raise AdminError(f"{name} must be a port number, not '{given[name]}'")
+    if unsharded and given.get("cluster-shards", "0") != "0":
+        raise AdminError("cluster-shards contradicts an unsharded cluster, which has one shard")
+    if unsharded and "cluster-seeds" in given:
+        raise AdminError("`up` sets cluster-seeds of an unsharded cluster itself, so --option cannot")
+
+
+def first_options(
+    addresses: Sequence[Address], given: Mapping[str, str], report: Callable[[str], None], *, tls: bool
+) -> dict[str, str]:
+    """Returns the options with which these nodes found a cluster, with free ports where none are `given`."""
+    return {
+        "cluster-unsharded": "yes",
+        "cluster-seeds": " ".join(map(show, addresses)),
+        "cluster-replicas": str(len(addresses) - 1),
+        "cluster-settle-ms": str(SETTLE_MS),
+        **choose_ports([port for _, port in addresses], port_names(tls=tls), given, report),
+    }
+
+
+def choose_ports(
+    node_ports: Sequence[int], names: Sequence[str], given: Mapping[str, str], report: Callable[[str], None]
+) -> dict[str, str]:
+    """Returns free ports for the standalone and Sentinel directives in `names` that are not `given`."""
+    found = {}
+    taken = {port + offset for port in node_ports for offset in (0, BUS_OFFSET)}
+    for name, usual in zip(names, _FIRST_PORTS, strict=False):
+        if name not in given:
+            found[name] = str(_first_unused(name, usual, len(node_ports), taken, report))
+        first = int(found.get(name) or given[name])
+        taken.update(range(first, first + len(node_ports)))
+    return found
+
+
+def _first_unused(name: str, usual: int, count: int, taken: set[int], report: Callable[[str], None]) -> int:
+    reason = ""
+    for first in range(usual, LAST, 100):
+        try:
+            for port in range(first, first + count):
+                reserve(port, name, set(taken))
+        except AdminError as error:
+            reason = reason or str(error)
+        else:
+            if reason:
+                report(f"{reason}. Using ports {first} to {first + count - 1} instead")
+            return first
+    raise AdminError(f"there are no {count} consecutive free ports from {usual} on: {reason}")
+
+
+def reserve(port: int, name: str, taken: set[int]) -> None:
+    """Adds a port to those that nodes are about to open. Raises AdminError if it is among them or in use."""
+    if port in taken:
+        raise AdminError(f"port {port} ({name}) cannot be used: the cluster needs it for something else")
+    require_unused(port, name)
+    taken.add(port)
+
+
+def shifted(options: Mapping[str, str], distance: int) -> dict[str, str]:
+    """Returns the options of the node whose cluster port is `distance` above the first node's."""
+    return {
+        name: str(int(value) + distance)
+        if name in PORT_DIRECTIVES and value.isdecimal() and int(value)
+        else value
+        for name, value in options.items()
+    }
+
+
+def sentinel_problem(address: Address, access: Access) -> str:
+    """Returns "" if the sentinel-port at `address` names a primary that is up, and otherwise the reason."""
+    with closing(Client(address, access)) as client:
+        flags = [each[each.index(b"flags") + 1] for each in client.call("SENTINEL", "MASTERS")]
+    return "" if flags == [b"master"] else f"the Sentinel at {show(address)} knows no working primary"

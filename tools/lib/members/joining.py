@@ -1,0 +1,42 @@
+"""Gives a new node the shared passwords, without which a self-managing cluster would refuse it."""
+
+from __future__ import annotations
+
+from starling.tools.lib.client.connection import Client, ServerError, config
+from starling.tools.lib.nodes.topology import view
+from starling.tools.lib.settings.copying import command_for
+from starling.tools.lib.settings.state import USER, parse_values, read_shared
+from starling.tools.lib.settings.values import is_open
+
+
+def has_open_bus(client: Client) -> bool:
+    """Whether this is known to be a Starling node with neither cluster-secret nor tls-cluster."""
+    return config(client, "cluster-secret") == "" and config(client, "tls-cluster") == "no"
+
+
+def needs_login(client: Client) -> bool:
+    """Raises ServerError without the permission for ACL LIST."""
+    return not is_open(parse_values(USER, client.call("ACL", "LIST")).get("default"))
+
+
+def copy_shared_passwords(member: Client, new_node: Client) -> None:
+    """Defines the shared users that have passwords on a blank node, as joining would.
+
+    A node that would serve the data without a login gets none.
+    """
+    try:
+        shared = read_shared(member, "USER") if has_open_bus(member) else {}
+        if not shared or any("handshake" not in each.flags for each in view(new_node)[1:]):
+            return
+        was_open = not needs_login(new_node)
+    except ServerError:
+        return  # The release shares nothing, or the user may not read it. The node's own password may do.
+    if was_open and (USER, "default") not in shared:
+        return
+    # The default user comes last, because its rules may take this connection's permissions.
+    keys = sorted(shared, key=lambda key: key[1] == "default")
+    requests = [command_for(*key, rules) for key in keys if " #" in (rules := shared[key] or "")]
+    # As on any node that joins, the logins that were made without the cluster's password must end.
+    new_node.pipeline(
+        [("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub") if requests] + requests
+    )

@@ -1,0 +1,89 @@
+"""Decides which unreachable primaries `starling fix` waits for, and which it may give up.
+
+The slots of a primary that is down appear to have no owner. If they are reassigned, every node of its shard
+deletes its keys, even a replica that was about to take over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from starling.tools.lib.client.connection import ServerError, UnreachableError, info, key_count, show
+from starling.tools.lib.nodes.migrations import cluster_migrations
+from starling.tools.lib.nodes.topology import Cluster, Member
+
+Report = Callable[[str], None]
+_HAND_OVER_STATES = ("handoff", "committed")
+
+
+def unreachable(cluster: Cluster) -> list[Member]:
+    """Returns the unreachable nodes as each reachable node lists them, because the views can differ."""
+    return [each for members in cluster.views.values() for each in members if each.id not in cluster.views]
+
+
+def find_lost(cluster: Cluster, report: Report) -> set[str]:
+    """Returns the ids of the unreachable nodes whose shard has no running node with data."""
+    down = {each.id: each for each in unreachable(cluster)} | cluster.absent
+    lost = set(down)
+    for member in (*cluster.members, *down.values()):
+        primary_id = member.primary_id or member.id
+        if primary_id in down and _may_have_data(cluster, member):
+            report(f"{member.title} is running and may have keys, so its shard is not given up")
+            lost -= {primary_id, member.id}
+    return lost
+
+
+def _may_have_data(cluster: Cluster, member: Member) -> bool:
+    """Asks the node itself, because a primary keeps its FAIL flag for a while after it has returned."""
+    if not all(member.address):
+        return False
+    try:
+        client = cluster.client(member)
+        if client.text("CLUSTER", "MYID") != member.id:
+            return False
+        fields = info(client)
+    except UnreachableError:
+        return False
+    except ServerError:  # For example LOADING or BUSY.
+        return True
+    return fields.get("loading") == "1" or key_count(fields) > 0
+
+
+def owner_down(cluster: Cluster, down: Iterable[Member], given_up: set[str]) -> str:
+    """Returns an error message if one of these nodes owns slots and is not given up, or else ""."""
+    for member in down:
+        if member.slots and member.id not in given_up:
+            return f"{member.title} owns slots and can't be reached: {advice(cluster)}"
+    return ""
+
+
+def advice(cluster: Cluster) -> str:
+    """Names no replica to promote, because only the health checks know which one has the newest data."""
+    return (
+        "wait for its replica to take over, or start it and wait for it to rejoin. "
+        f"`starling check {show(cluster.entry)}` shows the remedies. To give up its keys, stop all nodes of "
+        "its shard, and then run fix with --with-unreachable-primaries"
+    )
+
+
+def forget_lost_partners(cluster: Cluster, given_up: set[str], report: Report) -> None:
+    """Ends each hand-over whose source or target is lost with all its replicas.
+
+    The surviving side has a complete copy of the slots, but it must not serve them while the other side might
+    return. CLUSTER FORGET tells it that this will not happen.
+    """
+    ends = {
+        node_id
+        for each in cluster_migrations(cluster)
+        if each.state in _HAND_OVER_STATES
+        for node_id in (each.source_id, each.target_id)
+    }
+    for node_id in sorted(ends & given_up & cluster.absent.keys()):
+        lost = cluster.absent[node_id]
+        if "fail" in lost.flags and not cluster.replicas_of(lost):
+            report(f"{lost.title} was lost during a hand-over of slots, and is removed from the cluster")
+            for member in cluster.members:
+                with suppress(ServerError):  # It may have heard of the removal already.
+                    cluster.client(member).call("CLUSTER", "FORGET", node_id)
+            cluster.reload()

@@ -1,0 +1,1 @@
+"""Reads what a cluster is doing: its events, and its hot slots and keys."""

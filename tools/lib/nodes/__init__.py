@@ -1,0 +1,1 @@
+"""Talks to a cluster: its topology, its slots and the state of its nodes."""

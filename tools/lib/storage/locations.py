@@ -1,0 +1,114 @@
+"""Where backups and archives are stored: a folder, or object storage."""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import secrets
+import shutil
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO, Protocol
+
+from starling.cluster.node.os.system import sync_file
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.files.durable import make_folder, sync_folder
+
+ARCHIVE_NAME = "archive.json"
+"""The object that marks a location as an archive."""
+CHUNK_BYTES = 1 << 20
+_PARTIAL = ".partial"
+
+
+class Location(Protocol):
+    """Named objects that never change. A name may have one `/`. str() gives the path or URL.
+
+    The methods may be called from several threads. They raise OSError, within a bounded time.
+    """
+
+    def create(self, name: str, content: BinaryIO) -> None:
+        """Stores the rest of a file durably and whole, or raises FileExistsError if the name is taken."""
+
+    def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
+        """Yields an object, or its first `limit` bytes, in chunks. Raises FileNotFoundError."""
+
+    def sizes(self, folder: str) -> dict[str, int]:
+        """Returns the size of each object whose name begins with `folder/`, by the rest of its name."""
+
+    def delete(self, name: str) -> None:
+        """A missing object is no error."""
+
+
+class Folder:
+    """Only the owner can read what it creates."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def __str__(self) -> str:
+        return str(self.path)
+
+    def create(self, name: str, content: BinaryIO) -> None:
+        path = self.path / name
+        for folder in (self.path, path.parent):
+            if not folder.is_dir():
+                make_folder(folder, 0o700)
+        partial = path.with_name(f"{path.name}.{secrets.token_hex(4)}{_PARTIAL}")
+        try:
+            with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+                shutil.copyfileobj(content, file, CHUNK_BYTES)
+                file.flush()
+                sync_file(file.fileno())
+            os.link(partial, path)  # Unlike a rename, it fails if the name is taken.
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT) and path.exists():
+                raise FileExistsError(path) from error
+            raise
+        finally:
+            partial.unlink(missing_ok=True)
+        sync_folder(path.parent)
+
+    def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
+        with (self.path / name).open("rb") as file:
+            if limit is None:
+                yield from iter(lambda: file.read(CHUNK_BYTES), b"")
+            else:
+                yield file.read(limit)
+
+    def sizes(self, folder: str) -> dict[str, int]:
+        found = {}
+        with suppress(FileNotFoundError), os.scandir(self.path / folder) as entries:
+            for entry in entries:
+                with suppress(FileNotFoundError):
+                    found[entry.name] = entry.stat().st_size
+        return found
+
+    def delete(self, name: str) -> None:
+        (self.path / name).unlink(missing_ok=True)
+
+
+def exists(location: Location, name: str) -> bool:
+    try:
+        next(location.read(name, 1), None)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
+def is_url(text: str) -> bool:
+    return re.match(r"[A-Za-z][\w+.-]*://", text) is not None
+
+
+def open_location(text: str) -> Location:
+    """Takes a path or a URL, and sends no request yet. Raises AdminError."""
+    if not is_url(text):
+        return Folder(Path(text))
+    if not text.startswith("s3://"):
+        raise AdminError(f"{text.partition(':')[0]}:// is not supported; give a folder or s3://BUCKET/PREFIX")
+    try:
+        from starling.tools.lib.storage.s3 import Bucket
+    except ImportError as error:
+        raise AdminError(f"s3:// needs the extra `s3`: pip install obstore ({error})") from error
+    return Bucket(text)

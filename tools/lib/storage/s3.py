@@ -1,0 +1,153 @@
+"""A location in S3-compatible object storage, which the AWS_* environment variables configure."""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, BinaryIO
+
+from obstore.exceptions import AlreadyExistsError, BaseError
+from obstore.store import S3Store
+
+from starling.tools.lib.errors import AdminError
+
+if TYPE_CHECKING:
+    from obstore.store import ClientConfig, RetryConfig
+
+CONDITIONAL_BYTES = 32 << 20
+"""Of two writers of an object up to this size, exactly one succeeds. A larger one needs a unique name."""
+PART_BYTES = 8 << 20
+_PARTS_MAX = 10_000
+_PARTS_AT_ONCE = 3
+_REQUEST_TIMEOUT = "25s"
+_RETRIES: RetryConfig = {"max_retries": 4, "retry_timeout": timedelta(seconds=5)}
+_SENT_VARIABLE = re.compile(r"AWS_\w*(ACCESS_KEY|KEY_ID|TOKEN|REGION)")
+_SECRET_VARIABLE = re.compile(r"AWS_\w*(SECRET_ACCESS_KEY|TOKEN|KEY_BASE64)")
+
+
+class Bucket:
+    """The objects under the prefix of an s3://BUCKET/PREFIX URL. Raises AdminError for invalid settings."""
+
+    def __init__(self, url: str) -> None:
+        self._url = url.rstrip("/")
+        if not (parts := re.fullmatch(r"s3://([\w.-]+)(?:/([^/?][^?]*))?", self._url)):
+            # The URL is not shown, because it may have a password.
+            raise AdminError("the URL must be s3://BUCKET/PREFIX; AWS_* variables give all other settings")
+        _check_environment()
+        endpoints = (value for name, value in os.environ.items() if name.startswith("AWS_ENDPOINT"))
+        options: ClientConfig = {
+            "timeout": os.environ.get("AWS_TIMEOUT", _REQUEST_TIMEOUT),
+            "allow_http": any(each.startswith("http://") for each in endpoints),
+        }
+        try:
+            if authority := os.environ.get("AWS_CA_BUNDLE"):
+                options["root_certificate"] = Path(authority).read_bytes()
+            self._store = S3Store(parts[1], prefix=parts[2], client_options=options, retry_config=_RETRIES)
+        except (BaseError, ValueError, OSError) as error:
+            raise AdminError(f"cannot use {self}: {_reason(error)}") from None
+
+    def __str__(self) -> str:
+        return self._url
+
+    def create(self, name: str, content: BinaryIO) -> None:
+        is_in_memory = isinstance(content, io.BytesIO)  # A segment needs the condition at any size.
+        start = content.read(-1 if is_in_memory else CONDITIONAL_BYTES + 1)
+        if is_in_memory or len(start) <= CONDITIONAL_BYTES:
+            with self._translating(name):
+                self._store.put(name, start, mode="create", use_multipart=False)
+            return
+        with suppress(FileNotFoundError):  # obstore has no condition for an upload in parts.
+            next(self.read(name, 1), None)
+            raise FileExistsError(errno.EEXIST, "the object exists", f"{self}/{name}")
+        size = 0
+        if content.seekable():
+            position, size = content.tell(), content.seek(0, os.SEEK_END)
+            content.seek(position)
+        failures: list[BaseException] = []
+
+        def chunks() -> Iterator[bytes]:
+            try:
+                yield start
+                yield from iter(lambda: content.read(PART_BYTES), b"")
+            except (Exception, KeyboardInterrupt) as error:
+                failures.append(error)
+                raise
+
+        try:
+            with self._translating(name):
+                part_bytes = max(PART_BYTES, size // _PARTS_MAX + 1)
+                self._store.put(name, chunks(), chunk_size=part_bytes, max_concurrency=_PARTS_AT_ONCE)
+        finally:
+            if failures:  # obstore turns them into errors of its own.
+                raise failures[0]
+
+    def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
+        """One request per part keeps the timeout independent of the object's size and the reader's speed."""
+        position, end = 0, 1 << 63 if limit is None else limit
+        while position < end:
+            with self._translating(name):
+                try:
+                    part = self._store.get(
+                        name, options={"range": (position, min(end, position + PART_BYTES))}
+                    )
+                except BaseError as error:
+                    if not position and "<Code>InvalidRange<" in str(error):
+                        return  # The object is empty.
+                    raise
+                end = min(end, part.meta["size"])
+                chunk = bytes(part.bytes())
+            position += len(chunk)
+            yield chunk
+
+    def sizes(self, folder: str) -> dict[str, int]:
+        with self._translating(folder):
+            listed = (each for page in self._store.list(folder, chunk_size=1000) for each in page)
+            return {each["path"].removeprefix(f"{folder}/"): each["size"] for each in listed}
+
+    def delete(self, name: str) -> None:
+        with suppress(FileNotFoundError), self._translating(name):
+            self._store.delete(name)
+
+    @contextmanager
+    def _translating(self, name: str) -> Iterator[None]:
+        try:
+            yield
+        except AlreadyExistsError:
+            raise FileExistsError(errno.EEXIST, "the object exists", f"{self}/{name}") from None
+        except (BaseError, OSError, ValueError) as error:
+            # A missing bucket, or a server that is no object store, also answers with 404.
+            if isinstance(error, FileNotFoundError) and "<Code>NoSuchKey<" in str(error):
+                raise FileNotFoundError(errno.ENOENT, "no such object", f"{self}/{name}") from None
+            raise OSError(f"{self}/{name}: {_reason(error)}") from None
+
+
+def _check_environment() -> None:
+    """obstore panics on these values at its first request."""
+    for name, value in os.environ.items():
+        if name.startswith("AWS_ENDPOINT") and not re.fullmatch(
+            r"https?://[\w.:\[\]-]+(/[\w./-]*)?", value, re.A
+        ):
+            raise AdminError(f"{name} must be a URL such as https://HOST:PORT")
+        if _SENT_VARIABLE.fullmatch(name) and not re.fullmatch(r"[!-~]*", value):
+            raise AdminError(f"{name} has a space, a line break or another invalid character")
+
+
+def _reason(error: Exception) -> str:
+    """Returns the gist of obstore's message. The whole may quote the signed request and its token."""
+    text, _, details = str(error).partition("Debug source:")
+    if code := re.search(r"<Code>(.*?)</Code>(?:\s*<Message>(.*?)</Message>)?", text, re.DOTALL):
+        text = f"{code[2] or 'refused'} ({code[1]})"
+    else:
+        text = re.sub(r"Generic \w+ error: | in [\d.]+.?s\b.*?(?= - )", "", text.partition("<")[0]).strip()
+        if cause := re.search(r'(?:message|error): "(.*?)"|(TimedOut|InvalidCertificate)', details):
+            text += f": {cause[1] or cause[2]}"
+    for name, value in os.environ.items():
+        if value and _SECRET_VARIABLE.fullmatch(name):
+            text = text.replace(value, "***")
+    return " ".join(re.sub(r"//[^/\s]*@", "//", text).split())[:400]
