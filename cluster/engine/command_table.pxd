@@ -8,7 +8,6 @@ cdef int _NO_KEYS, _SEVERAL_SLOTS
 
 @cython.final
 cdef class CommandEntry:
-    cdef public CommandEntry replaced
     cdef public CommandStats stats
     cdef public object spec, handler, key_finder
     cdef public str name

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from starling.cluster.commands import BUILT_IN, REPLACEABLE
+from starling.cluster.commands import BUILT_IN
 from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
@@ -145,8 +145,6 @@ class CommandEntry:
         self.subcommands: dict[bytes, CommandEntry] = {}
         self.hot_subcommands: dict[bytes, CommandEntry] = {}
         """The subcommands that may take the fast path, by their uppercase and lowercase names."""
-        self.replaced: CommandEntry | None = None
-        """The built-in command whose name this custom command has taken."""
         if spec.handler is not None:
             self.handler = spec.handler
 
@@ -251,8 +249,6 @@ class CommandTable:
         entry = self._entries.get(name)
         if entry is None and name in self.specs:
             entry = self._entries[name] = self._entry(self.specs[name])
-            if name in REPLACEABLE and is_custom(entry.spec):
-                entry.replaced = self._entry(REPLACEABLE[name])
             if not entry.subcommands and not entry.is_container and "protected" not in entry.flags:
                 self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
             elif entry.subcommands:
@@ -306,7 +302,7 @@ class CommandTable:
         entry = self.find(argv)
         if entry is None and self._unrenamed is not None:
             entry = self._unrenamed.find(argv)
-        return entry if entry is None or entry.replaced is None else entry.replaced
+        return entry
 
 
 def is_custom(spec: CommandSpec) -> bool:

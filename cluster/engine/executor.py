@@ -19,7 +19,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.latency import round_duration
 from starling.cluster.server.redaction import redacted
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import SEVERAL_SLOTS, Kind, Session, TrackingMode
+from starling.cluster.session.session import SEVERAL_SLOTS, Session, TrackingMode
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.signals import handle_signals
@@ -155,9 +155,7 @@ class Executor:
         """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is
         checked again; the command passed the other pre-execution checks when it was queued.
         """
-        entry = self._table.find(argv)
-        if entry is None or (entry.replaced is not None and session.kind is Kind.PRIMARY):
-            entry = self._table.find_propagated(argv)  # An import runs its commands this way too.
+        entry = self._table.find_propagated(argv)  # An import runs its commands this way too.
         assert entry is not None  # it was found when it was queued
         outer_command = session.last_command
         denied, user = None, session.restricted_user

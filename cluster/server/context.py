@@ -128,34 +128,3 @@ class Context:
         """Selects another database for the client. Raises IndexError if it does not exist."""
         self.db = self.server.databases[index]
         self.session.database = index
-
-    # Older names, kept for `load-library` files. They call the new methods so that overrides apply.
-
-    def expect(self, requests: list[list[bytes]]) -> None:
-        """An older name for prefetch_keys(), kept so that existing extension files (`load-library`) still
-        work.
-        """
-        self.prefetch_keys(requests)
-
-    def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
-        """An older name for metadata_changed(), kept so that existing extension files (`load-library`) still
-        work.
-        """
-        self.metadata_changed(key, event, count)
-
-    def exchanged(self, database: Keyspace) -> None:
-        """An older name for database_replaced(), kept so that existing extension files (`load-library`) still
-        work.
-        """
-        self.database_replaced(database)
-
-    @property
-    def instead(self) -> list[list[bytes]] | None:
-        """The commands to propagate instead of the request. This older name for `rewritten` is kept for
-        existing `load-library` files.
-        """
-        return self.rewritten
-
-    @instead.setter
-    def instead(self, commands: list[list[bytes]] | None) -> None:
-        self.rewritten = None if commands is None else list(commands)

@@ -470,5 +470,5 @@ def add(spec: CommandSpec, table: dict[bytes, CommandSpec] = COMMANDS) -> None:
         table = table[parent].subcommands
     key = child or parent
     if key in table:
-        raise ValueError(f"{spec.name} is declared twice")
+        raise ValueError(f"{spec.name} is declared twice. Give the new command another name")
     table[key] = spec

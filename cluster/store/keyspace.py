@@ -12,7 +12,7 @@ from starling.cluster.store.expiring_tables import ExpiringTables
 from starling.cluster.store.key_entry import KeyEntry, expiry_of, touch, value_in
 from starling.cluster.store.ledger import Ledger
 from starling.cluster.store.random_keys import RANDOM_POOL
-from starling.cluster.store.slot_tables import END_OF_TIME_MS, LazyFree
+from starling.cluster.store.slot_tables import END_OF_TIME_MS
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.types import Collection, Value
@@ -258,47 +258,3 @@ class Keyspace(ExpiringTables):
         taken = self.empty_copy()
         self.swap(taken)
         return taken
-
-    def clear_slot(self, slot: int) -> int:
-        """Another name for drop_slot()."""
-        return self.drop_slot(slot)
-
-    # Deprecated aliases, kept because custom Python commands may use them through `ctx.db`
-
-    def target(self, key: bytes) -> KeyEntry | None:
-        return self.lookup_for_write(key)
-
-    def typed_target(self, key: bytes, kind: type[_V]) -> _V | None:
-        return self.typed_for_write(key, kind)
-
-    def lives(self, key: bytes) -> bool:
-        return self.exists(key)
-
-    def evict(self, key: bytes) -> KeyEntry:
-        return self.delete_stored(key)
-
-    def tighten(self, slot: int) -> None:
-        self.shrink_slot(slot)
-
-    def take_out(self) -> Keyspace:
-        return self.detach_all()
-
-    def expire_own(self, budget: int) -> None:
-        self.expire_local(budget)
-
-    def missed(self, key: bytes) -> None:
-        self.record_miss(key)
-
-    def note_fields(self, key: bytes, value: object, *, is_new: bool = False) -> None:
-        self.track_field_expiry(key, value, is_new=is_new)
-
-    def has_field_ends(self) -> bool:
-        return self.has_expiring_fields()
-
-    @property
-    def leftovers(self) -> LazyFree | None:
-        return self.lazy_free
-
-    @leftovers.setter
-    def leftovers(self, queue: LazyFree | None) -> None:
-        self.lazy_free = queue

@@ -154,7 +154,7 @@ class Recorder:
         self._replace_all(self.database.slots)
         return method()
 
-    def _clear_slot(self, method: Callable[..., Any], slot: int) -> Any:
+    def _drop_slot(self, method: Callable[..., Any], slot: int) -> Any:
         self._replace_all([self.database.slots[slot]])
         return method(slot)
 
@@ -188,11 +188,6 @@ _INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
     **dict.fromkeys(("sample", "sample_expiring"), Recorder._sample),
     "set_expire": Recorder._set_expire,
     "track_field_expiry": Recorder._track_field_expiry,
-    **dict.fromkeys(("clear_slot", "drop_slot"), Recorder._clear_slot),
+    "drop_slot": Recorder._drop_slot,
     "swap": Recorder._swap,
-    # Deprecated aliases. They call the real database directly, so they must be intercepted too.
-    **dict.fromkeys(("target", "typed_target"), Recorder._look_up),
-    "evict": Recorder._delete,
-    "take_out": Recorder._clear,
-    "note_fields": Recorder._track_field_expiry,
 }

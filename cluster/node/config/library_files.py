@@ -7,23 +7,14 @@ import traceback
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
-from starling.cluster.commands import REPLACEABLE
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.spec.command import COMMANDS
 
 
 def load_libraries(paths: list[str], log: Log) -> None:
     """Imports the `load-library` files, which registers their commands. Raises StartError."""
-    for name in REPLACEABLE:
-        del COMMANDS[name]
-    try:
-        for path in paths:
-            _load(path, log)
-    finally:
-        for name, spec in REPLACEABLE.items():
-            if COMMANDS.setdefault(name, spec) is not spec:
-                log("warning", f"A library replaces the built-in command {spec.name.upper()} for clients")
+    for path in paths:
+        _load(path, log)
 
 
 def _load(path: str, log: Log) -> None:

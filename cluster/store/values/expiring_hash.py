@@ -264,27 +264,6 @@ class ExpiringHash(Hash):
                 handle_signals()
         return self.earliest_ms() > 0
 
-    # Deprecated aliases, kept because custom Python commands may use them
-
-    @property
-    def ends(self) -> Mapping[bytes, int]:
-        return ExpiriesView(self)
-
-    @property
-    def indexed_ms(self) -> int:
-        return self.indexed_at_ms()
-
-    @property
-    def noted_ms(self) -> int:
-        return self.indexed_at_ms()
-
-    def free_some(self, count: int) -> None:
-        for field in self.field_range(0, min(count, self.size())):
-            self.delete(field)
-
-    def shed(self, count: int) -> None:
-        self.free_some(count)
-
 
 def with_expiries(plain: Hash) -> ExpiringHash:
     """Returns an ExpiringHash with the fields of `plain`, which must not be used afterwards."""

@@ -189,10 +189,6 @@ class Hash(Packed):
         self.store(field, value, limits)
         return self.size() > size
 
-    def set_keep_ttl(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
-        """Like set(), but keeps the field's TTL, as commands such as HINCRBY must."""
-        self.store(field, value, limits)
-
     def delete(self, field: bytes) -> bool:
         """Deletes a field. Returns whether it existed."""
         position = self.locate(field)
@@ -357,10 +353,6 @@ class Hash(Packed):
     def pairs(self) -> dict[bytes, bytes]:
         flat = self.flat()
         return dict(zip(flat[::2], flat[1::2], strict=True))
-
-    def alter(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
-        """A deprecated alias of set_keep_ttl(), kept for custom Python commands."""
-        self.store(field, value, limits)
 
 
 register_packed_type(Hash)

@@ -18,7 +18,6 @@ from sys import getsizeof
 from typing import Any
 
 from starling.cluster.store.key_entry import KIND_MASK, CollectionView, DecodedData, PackedData
-from starling.cluster.store.values import packed_aliases
 from starling.cluster.store.values.storage import LargeStorage
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.packed import read_listpack, write_listpack
@@ -274,25 +273,6 @@ class Packed(CollectionView):
         if position >= 0:
             self._splice(position, size, ())
         return position >= 0
-
-    # Deprecated, but custom Python commands may use them
-    after = packed_aliases.after
-    drop = packed_aliases.drop
-    enlarge = packed_aliases.enlarge
-    is_marked = packed_aliases.is_marked
-    large = packed_aliases.large
-    mark = packed_aliases.mark
-    number = packed_aliases.number
-    packed_rank = packed_aliases.packed_rank
-    pairs = packed_aliases.pairs
-    place = packed_aliases.place
-    rank_of = packed_aliases.rank_of
-    replace_elements = packed_aliases.replace_elements
-    score_at = packed_aliases.score_at
-    scored = packed_aliases.scored
-    splice = packed_aliases.splice
-    word = packed_aliases.word
-    words = packed_aliases.words
 
 
 _latest: list[Any] = [None, []]

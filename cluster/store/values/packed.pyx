@@ -22,7 +22,6 @@ from starling.cluster.store.key_entry cimport (
     value_of,
 )
 
-from starling.cluster.store.values import packed_aliases
 
 cdef enum:
     SAFE_BYTES_MAX = 1 << 30
@@ -413,22 +412,3 @@ cdef class Packed(CollectionView):
             return False
         memcpy(self.open_gap(HEADER_BYTES, self.end() - HEADER_BYTES, size, count - self.count()), at, size)
         return True
-
-    # Deprecated, but custom Python commands may use them
-    after = packed_aliases.after
-    drop = packed_aliases.drop
-    enlarge = packed_aliases.enlarge
-    is_marked = packed_aliases.is_marked
-    large = packed_aliases.large
-    mark = packed_aliases.mark
-    number = packed_aliases.number
-    packed_rank = packed_aliases.packed_rank
-    pairs = packed_aliases.pairs
-    place = packed_aliases.place
-    rank_of = packed_aliases.rank_of
-    replace_elements = packed_aliases.replace_elements
-    score_at = packed_aliases.score_at
-    scored = packed_aliases.scored
-    splice = packed_aliases.splice
-    word = packed_aliases.word
-    words = packed_aliases.words

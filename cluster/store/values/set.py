@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from random import Random
 
 from starling.cluster.store.key_entry import register_packed_type
@@ -248,17 +248,6 @@ class Set(PackedSet):
 
     def __iter__(self) -> Iterator[bytes]:
         return in_batches(self, self.member_range)
-
-    def replace_elements(self, position: int, removed: int, elements: Sequence[bytes | float]) -> bool:
-        """Removes members at a position and adds others. An intset decides itself where these belong."""
-        self.remove_elements(position, removed)
-        for each in elements:
-            self.add(each if isinstance(each, bytes) else b"%.17g" % each)
-        return True
-
-    def take_one(self, random: Random) -> bytes:
-        """A deprecated alias of pop_random(), kept for custom Python commands."""
-        return self.pop_random(random)
 
 
 register_packed_type(Set)

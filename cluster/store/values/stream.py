@@ -567,27 +567,6 @@ class Stream:
                 restored.entries_read = result.entries_up_to(restored.last_id)
         return result
 
-    # Deprecated aliases, kept because a custom Python command can get a stream from ctx.db.
-
-    @property
-    def news(self) -> int:
-        return self.wakeups
-
-    def shown(self, low: int, high: int, most: int = -1, reverse: bool = False) -> list[Reply]:
-        return self.range_reply(low, high, most, reverse)
-
-    def last_living_id(self) -> int:
-        return self.last_live_id()
-
-    def shed(self, count: int) -> None:
-        self.free_some(count)
-
-    def expendable(self, trim: Trim, *, acknowledged: bool) -> list[int]:
-        return self.trimmable_ids(trim, acknowledged=acknowledged)
-
-    def is_whole_from(self, id_: int) -> bool:
-        return self.has_no_gaps_from(id_)
-
 
 def _wrapped(count: int) -> int:
     """Returns as_int64(count), without its arithmetic on large integers in the usual case."""

@@ -326,15 +326,15 @@ def test_whole_databases_that_are_changed_through_the_server_are_replicated(body
     assert not pair.replica.server.databases[0]
 
 
-def test_the_context_aliases_replicate_and_notify():
+def test_changes_that_a_handler_reports_replicate_and_notify():
     def body(ctx):
-        ctx.expect([[b"GET", b"s"]])
-        ctx.instead = []
+        ctx.prefetch_keys([[b"GET", b"s"]])
+        ctx.propagate_instead([])
         one, other = ctx.server.databases[:2]
         one.swap(other)
-        ctx.exchanged(one)
-        ctx.exchanged(other)
-        ctx.noted(b"x", b"xgroup-create")
+        ctx.database_replaced(one)
+        ctx.database_replaced(other)
+        ctx.metadata_changed(b"x", b"xgroup-create")
 
     pair = Pair(body)
     pair.call("CONFIG", "SET", "notify-keyspace-events", "Et")

@@ -99,7 +99,7 @@ def test_the_write_after_a_read_only_script_is_propagated(script, harness: Engin
 
 def test_replacement_commands_from_outside_a_call_are_ignored(harness: EngineHarness) -> None:
     harness.feeds()
-    harness.client.session.context.instead = []
+    harness.client.session.context.rewritten = []
     harness.call("SET", "k", "1")
     assert harness.feeds() == encoded("SELECT 0", "SET k 1")
 

@@ -19,13 +19,8 @@ def context(harness: EngineHarness) -> Context:
     return context
 
 
-PUBLIC_NAMES = (
-    *("argv", "changed", "client", "db", "exchanged", "expect", "flushed", "instead", "noted", "now_ms"),
-    *("propagate_instead", "remove", "select", "server", "session"),
-)
-"""The attributes of Context that users' extension files (`load-library`) may rely on, including old names
-kept as aliases.
-"""
+PUBLIC_NAMES = ("changed", "database_replaced", "db", "now_ms", "propagate_instead", "select", "server")
+"""The attributes of Context that docs/reference/extending.md promises."""
 
 
 def test_the_names_offered_to_extensions_still_exist(context: Context) -> None:
@@ -34,13 +29,6 @@ def test_the_names_offered_to_extensions_still_exist(context: Context) -> None:
         assert [name for name in PUBLIC_NAMES if not hasattr(ctx, name)] == []
         assert hasattr(ctx.server, "random") and hasattr(ctx.server, "databases")
     assert all(hasattr(library_context, name) for name in ("around_command", "finish", "refusal"))
-
-
-def test_instead_is_an_alias_of_rewritten(context: Context) -> None:
-    context.propagate_instead([[b"DEL", b"k"]])
-    assert context.instead == [[b"DEL", b"k"]]
-    context.instead = None
-    assert context.rewritten is None
 
 
 def test_changed_increments_dirty_and_breaks_watch(harness: EngineHarness, context: Context) -> None:

@@ -171,7 +171,7 @@ def test_slots_are_counted_listed_and_dropped(db: Keyspace) -> None:
     slot = key_slot(b"tag")
     assert db.slot_count(slot) == 20
     assert len(db.slot_keys(slot, 5)) == 5
-    assert db.clear_slot(slot) == 20
+    assert db.drop_slot(slot) == 20
     assert list(db.keys()) == [b"other"]
     assert len(db.expiry) == 0
 
@@ -243,7 +243,7 @@ def test_a_scan_of_a_very_big_slot_returns_all_stable_keys_despite_changes(
 
 
 def test_a_scan_ends_in_a_very_big_slot_that_was_emptied_and_refilled(db: Keyspace, clock: Clock) -> None:
-    for empty in (db.clear, lambda: db.clear_slot(key_slot(b"{tag}")), lambda: db.swap(Keyspace(clock, 1))):
+    for empty in (db.clear, lambda: db.drop_slot(key_slot(b"{tag}")), lambda: db.swap(Keyspace(clock, 1))):
         keys = big_slot(db)
         cursor, _ = db.scan(0, 100)
         empty()
@@ -304,8 +304,8 @@ def test_writes_do_not_leak_through_the_shared_empty_slots(clock: Clock) -> None
     assert one.slots is other.slots
     one.put(b"key", b"value")
     assert (len(one), len(other), other.get(b"key")) == (1, 0, None)
-    one.clear_slot(key_slot(b"key"))
-    other.clear_slot(key_slot(b"key"))
+    one.drop_slot(key_slot(b"key"))
+    other.drop_slot(key_slot(b"key"))
     one.put(b"key", b"value")
     one.clear()
     other.put(b"key", b"other")

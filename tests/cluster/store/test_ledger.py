@@ -57,7 +57,7 @@ def test_sizes_move_with_swapped_keys_and_go_with_dropped_ones() -> None:
     other.load(b"b", LONG)
     one.swap(other)
     assert (one.ledger_bytes() // len(LONG), other.ledger_bytes()) == (2, 0)
-    one.clear_slot(key_slot(b"a"))
+    one.drop_slot(key_slot(b"a"))
     assert one.ledger_bytes() // len(LONG) == 1
     assert one.detach_all().ledger_bytes() // len(LONG) == 1
     assert one.ledger is not None

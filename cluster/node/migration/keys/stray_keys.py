@@ -91,5 +91,5 @@ class StrayKeys:
                 keys = database.slot_keys(slot, count)
                 for start in range(0, count, _DROP_BATCH):
                     self._engine.propagate(0, [b"DEL", *keys[start : start + _DROP_BATCH]])
-            database.clear_slot(slot)
+            database.drop_slot(slot)
             server.dirty += count

@@ -42,7 +42,7 @@ def refusal(
         if entry.slot(argv) != SEVERAL_SLOTS or is_splittable(entry, argv):
             return None
         arity_error = ErrorReply(b"ERR wrong number of arguments for '%b' command" % name.encode())
-        return arity_error if name in SPLITTABLE and entry.replaced is None else _CROSS_SLOT
+        return arity_error if name in SPLITTABLE else _CROSS_SLOT
     if is_in_transaction and entry.is_queued and name not in _IN_TRANSACTIONS:
         return _unavailable(f"{_title(name)} in MULTI", "a transaction runs on one shard. Send it separately")
     if name == "client|tracking" and argv[2].lower() == b"on":

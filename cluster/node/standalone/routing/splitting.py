@@ -29,7 +29,7 @@ SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink", "json.mget", "json.m
 
 
 def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:
-    return entry.name in SPLITTABLE and entry.replaced is None and (len(argv) - 1) % entry.key_step == 0
+    return entry.name in SPLITTABLE and (len(argv) - 1) % entry.key_step == 0
 
 
 def split(argv: list[bytes], key_step: int, last_key: int) -> dict[int, list[bytes]]:

@@ -9,6 +9,14 @@ from starling.cluster.node.config.library_files import load_libraries
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.scripting.libraries import PYTHON_LIBRARIES
 
+OWN_JSON_SET = """
+from starling.extending import command
+
+@command("JSON.SET", "key value", group="string", since="1.0.0", flags="WRITE", keys="OW UPDATE")
+def json_set(ctx, key, value):
+    ctx.db.put(key, value)
+"""
+
 
 @pytest.fixture
 def log() -> Log:
@@ -29,6 +37,7 @@ def test_a_library_may_have_the_name_of_a_standard_module(tmp_path: Path, log: L
     [
         ("one.py", "def", "SyntaxError"),
         ("one.py", "raise SystemExit(0)", "SystemExit"),
+        ("one.py", OWN_JSON_SET, "json.set is declared twice. Give the new command another name"),
         ("one.txt", "", "does not end in .py"),
         ("none/one.py", None, "FileNotFoundError"),
     ],
@@ -40,28 +49,3 @@ def test_a_file_that_cannot_be_loaded_keeps_the_node_from_starting(
         (tmp_path / name).write_text(text)
     with pytest.raises(StartError, match=reason):
         load_libraries([str(tmp_path / name)], log)
-
-
-OWN_JSON_SET = """
-from starling.extending import command
-
-@command("JSON.SET", "key value", group="string", since="1.0.0", flags="WRITE", keys="OW UPDATE")
-def json_set(ctx, key, value):
-    ctx.db.put(key, value)
-    return 7
-"""
-
-
-def test_a_library_s_json_command_serves_clients_but_not_the_primary_or_the_aof(launch, tmp_path):
-    (path := tmp_path / "own.py").write_text(OWN_JSON_SET)
-    primary, node = launch("starling"), launch("starling", "--load-library", str(path))
-    node.replicate(primary)
-    node.rewrite_aof()
-    primary.run("JSON.SET document $ 1")
-    node.catch_up(primary)
-    assert node.run("REPLICAOF NO ONE", "JSON.SET a 1") == b":7\r\n"
-    assert node.run("MULTI", "JSON.SET b 1", "EXEC") == b"*1\r\n:7\r\n"
-    assert node.run("EVAL return(redis.call('JSON.SET','c',1)) 0") == b":7\r\n"
-    node.run("DEBUG LOADAOF")
-    assert {node.run(each) for each in ("JSON.GET document", "GET a", "GET b", "GET c")} == {b"$1\r\n1\r\n"}
-    assert "replaces the built-in command JSON.SET" in node.log

@@ -8,7 +8,7 @@ import pytest
 
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
-from starling.cluster.store.values.limits import FixedLimits
+from starling.cluster.store.values.limits import DEFAULT_LIMITS, FixedLimits
 
 
 def expiring(**expiries: int) -> ExpiringHash:
@@ -34,10 +34,10 @@ def test_fields_expire_in_time_order() -> None:
     assert value.next_ms == 30
 
 
-def test_set_clears_the_ttl_and_set_keep_ttl_keeps_it() -> None:
+def test_set_clears_the_ttl_and_store_keeps_it() -> None:
     value = expiring(a=10, b=10)
     value.set(b"a", b"new")
-    value.set_keep_ttl(b"b", b"new")
+    value.store(b"b", b"new", DEFAULT_LIMITS)
     assert value.purge(10) == [b"b"]
     assert value.get(b"a") == b"new"
 
@@ -83,7 +83,7 @@ def test_random_changes_match_a_dict(names: int) -> None:
             values[field] = b"x" * random.choice((0, 3, 126, 127, 200))
             if choice < 0.2:
                 times.pop(field, None)
-            (value.set if choice < 0.2 else value.set_keep_ttl)(field, values[field], limits)
+            (value.set if choice < 0.2 else value.store)(field, values[field], limits)
         elif choice < 0.85 and field in values:
             times[field] = (now_ms + random.randrange(900)) // 50 * 50 + 1
             value.expire(field, times[field])

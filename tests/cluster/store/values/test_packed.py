@@ -2,7 +2,6 @@
 reference.
 """
 
-from collections.abc import Sequence
 from random import Random
 
 import pytest
@@ -32,9 +31,9 @@ ELEMENTS = list(
 FEW = 20
 
 
-def packed(elements: Sequence[bytes | float]) -> Packed:
+def packed(elements: list[bytes]) -> Packed:
     collection = Packed()
-    assert collection.replace_elements(collection.end(), 0, elements)
+    collection.extend(elements)
     return collection
 
 
@@ -68,28 +67,15 @@ def test_random_replacements_match_a_list_and_do_not_affect_other_collections() 
         index = random.randint(0, len(model))
         removed = random.randint(0, min(3, len(model) - index))
         texts = random.choices(ELEMENTS[:-2], k=random.randint(0, 3 if len(model) < FEW else 0))
-        collection.replace_elements(collection.position_of(index), removed, texts)
+        collection.remove_elements(collection.position_of(index), removed)
+        for text in reversed(texts):
+            collection.insert_elements(collection.position_of(index), text)
         model[index : index + removed] = texts
         assert collection.packed_elements() == model
         assert collection.count() == len(model)
-    all_packed[0].replace_elements(all_packed[0].position_of(0), all_packed[0].count(), ())
+    all_packed[0].remove_elements(all_packed[0].position_of(0), all_packed[0].count())
     assert (all_packed[0].packed_elements(), all_packed[0].count()) == ([], 0)
     assert all_packed[1].packed_elements() == models[1]
-
-
-def test_exceeding_the_packing_limits_is_refused_without_changes() -> None:
-    collection = packed([b"a", b"b"])
-    for refused in ([b"x"] * 200, [b"x" * 9000]):
-        assert not collection.replace_elements(collection.position_of(1), 1, refused)
-        assert collection.packed_elements() == [b"a", b"b"]
-
-
-def test_members_and_scores_can_be_ranked_and_sliced() -> None:
-    items = [(b"b", float("-inf")), (b"1", 1.0), (b"a", 1.0), (b"", 2.5e300)]
-    collection = packed([element for item in items for element in item])
-    assert [collection.packed_rank(1.0, b"a", inclusive) for inclusive in (False, True)] == [2, 3]
-    assert (collection.scored(1, 3), collection.scored(3, 1)) == (items[1:3], [])
-    assert collection.score_at(collection.position_of(1)) == float("-inf")
 
 
 def test_random_edits_give_the_listpack_that_redis_would_have() -> None:
