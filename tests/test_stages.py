@@ -57,7 +57,7 @@ def test_a_test_must_run_in_some_stage_or_be_marked_for_the_release(tmp_path):
     [
         ("protocol/test_lzf.py", True, True),
         ("cluster/replication/test_replica.py", True, False),
-        ("tools/admin/test_fix.py", False, False),
+        ("tools/lib/migration/test_fix.py", False, False),
     ],
 )
 def test_only_tests_of_compiled_code_run_on_both_builds(file, quick, slow):

@@ -3,7 +3,7 @@
 import pytest
 
 from starling.tools.cli import main
-from tests.tools.admin.fake_cluster import three_primaries
+from tests.tools.lib.fake_cluster import three_primaries
 
 
 class Output(str):

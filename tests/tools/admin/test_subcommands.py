@@ -8,7 +8,7 @@ from starling.tools.admin import subcommands
 from starling.tools.cli import main
 from starling.tools.lib.console import progress
 from starling.tools.lib.health import reading
-from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
+from tests.tools.lib.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
 pytestmark = pytest.mark.slow
 

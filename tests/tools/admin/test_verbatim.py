@@ -7,7 +7,7 @@ import pytest
 from starling.tools.admin import subcommands
 from starling.tools.cli import main
 from starling.tools.lib.client.connection import ServerError
-from tests.tools.admin.fake_cluster import FakeClient, FakeCluster
+from tests.tools.lib.fake_cluster import FakeClient, FakeCluster
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import pytest
 from starling.tools.dashboard.heat import Heat
 from starling.tools.lib.client.connection import UnreachableError
 from starling.tools.lib.errors import AdminError
-from tests.tools.live.helpers import four_nodes, monitored
+from tests.tools.lib.live.helpers import four_nodes, monitored
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from starling.tools.dashboard.moves import Moves
 from starling.tools.lib.live.monitor import NodeStatus
 from starling.tools.lib.monitoring.timeline import ClusterEvent
 from starling.tools.lib.nodes.migrations import Dialect, Outcome, SlotMigration
-from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
+from tests.tools.lib.fake_cluster import HOST, FakeCluster, three_primaries
 
 
 def poll(moves: Moves, fake: FakeCluster, **fields: str) -> None:

@@ -4,9 +4,9 @@ import pytest
 
 from starling.tools.dashboard.page_state import PageState
 from tests.support.waiting import until
-from tests.tools.admin.fake_cluster import HOST
-from tests.tools.live.helpers import four_nodes
-from tests.tools.live.managed import ManagedCluster
+from tests.tools.lib.fake_cluster import HOST
+from tests.tools.lib.live.helpers import four_nodes
+from tests.tools.lib.live.managed import ManagedCluster
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 from starling.tools.dashboard.rumors import Rumors
 from starling.tools.lib.live.monitor import NodeStatus
 from starling.tools.lib.nodes.topology import Member
-from tests.tools.admin.fake_cluster import HOST, FakeCluster
+from tests.tools.lib.fake_cluster import HOST, FakeCluster
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import pytest
 
 from starling.tools.dashboard.slot import inspect_slot
 from starling.tools.lib.errors import AdminError
-from tests.tools.admin.fake_cluster import FakeCluster
-from tests.tools.live.helpers import four_nodes, monitored
+from tests.tools.lib.fake_cluster import FakeCluster
+from tests.tools.lib.live.helpers import four_nodes, monitored
 
 
 def inspected(fake: FakeCluster, text: str) -> dict[str, Any]:

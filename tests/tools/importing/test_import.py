@@ -18,10 +18,10 @@ from unittest.mock import patch
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.backup.subcommands import IMPORT_RULES
 from starling.tools.cli import main
 from starling.tools.importing import demotion, driver, one_server
 from starling.tools.importing.sentinels import Sentinels
+from starling.tools.importing.subcommands import IMPORT_RULES
 from starling.tools.lib.client.connection import Access, Client, Clients, ServerError, as_dict, config, info
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.ports import free_port

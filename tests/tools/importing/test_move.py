@@ -13,8 +13,8 @@ from unittest.mock import patch
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.backup.subcommands import IMPORT_RULES
 from starling.tools.importing import source_shards
+from starling.tools.importing.subcommands import IMPORT_RULES
 from starling.tools.lib.errors import WaitTimeoutError
 from starling.tools.lib.local.ports import free_port
 from tests.peers.workloads import fill

@@ -1,3 +1,3 @@
-from tests.tools.live.conftest import fast_polling
+from tests.tools.lib.live.conftest import fast_polling
 
 __all__ = ["fast_polling"]

@@ -15,9 +15,9 @@ from starling.tools.lib.live import actions
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.top.screen import ConfirmDialog, Top
 from tests.support.waiting import until
-from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster
-from tests.tools.live.helpers import four_nodes, monitored
-from tests.tools.live.managed import ManagedCluster
+from tests.tools.lib.fake_cluster import HOST, FakeClient, FakeCluster
+from tests.tools.lib.live.helpers import four_nodes, monitored
+from tests.tools.lib.live.managed import ManagedCluster
 
 
 def run(fake: FakeCluster, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:

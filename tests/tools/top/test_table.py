@@ -5,7 +5,7 @@ import pytest
 from starling.tools.lib.live.rows import NodeRow, rows_of
 from starling.tools.lib.nodes.index_usage import IndexUsage
 from starling.tools.top.table import COLUMNS, layouts, ordered, short
-from tests.tools.live.helpers import four_nodes, monitored
+from tests.tools.lib.live.helpers import four_nodes, monitored
 
 
 @pytest.mark.parametrize(

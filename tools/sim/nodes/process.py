@@ -225,18 +225,8 @@ def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]
     return [((host, port),)]
 
 
-_LIBRARIES = (
-    "console",
-    "client",
-    "nodes",
-    "monitoring",
-    "settings",
-    "health",
-    "autopilot",
-    "migration",
-    "members",
-)
-_SIMULATED_TOOLS = ("starling.tools.admin.", *(f"starling.tools.lib.{each}." for each in _LIBRARIES))
+_LIBRARIES = "console client nodes monitoring settings health autopilot migration members"
+_SIMULATED_TOOLS = ("starling.tools.admin.", *(f"starling.tools.lib.{each}." for each in _LIBRARIES.split()))
 
 
 @cache

@@ -16,7 +16,7 @@ from starling.tools.lib.health.autopilot_status import (
     UnsupportedError,
     read_status,
 )
-from tests.tools.admin.fake_cluster import HOST, three_primaries
+from tests.tools.lib.fake_cluster import HOST, three_primaries
 
 A, B, C, D = (letter * 40 for letter in "abcd")
 STATUS = AutopilotStatus(
