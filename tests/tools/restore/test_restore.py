@@ -17,9 +17,10 @@ from rich.console import Console
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import HashRecord, ListRecord
 from starling.tools.lib.bulk.running import RESTORE_RULES
-from starling.tools.lib.bulk.writing import passes, progress
+from starling.tools.lib.bulk.writing import passes
 from starling.tools.lib.bulk.writing.passes import Passes
 from starling.tools.lib.bulk.writing.router import Router
+from starling.tools.lib.console import stages
 from starling.tools.lib.nodes import retry
 from starling.tools.lib.nodes.topology import view
 from tests.support.waiting import until
@@ -424,10 +425,10 @@ def test_a_string_above_proto_max_bulk_len_is_named_before_any_write(server, sta
 
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_progress_is_a_bar_on_a_terminal_and_plain_lines_in_a_log(is_terminal, monkeypatch):
-    monkeypatch.setattr(progress, "_LINE_EVERY_S", 0.01)
+    monkeypatch.setattr(stages, "_LINE_EVERY_S", 0.01)
     output = io.StringIO()
     console = Console(file=output, force_terminal=is_terminal, _environ={"TERM": "xterm"}, highlight=False)
-    with progress.Stage(console, "restoring", 200) as stage:
+    with stages.Stage(console, "restoring", 200) as stage:
         stage.keys, stage.done_bytes = 1000, lambda: 50
         until("progress", lambda: "25%, 1,000 keys" in output.getvalue(), TIMEOUT_S)
     assert "restoring: 100%, 1,000 keys" in output.getvalue()
