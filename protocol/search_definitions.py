@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from functools import cached_property
+from collections.abc import Iterable
 from hashlib import sha256
-from itertools import chain, islice, pairwise
 from typing import Final, NamedTuple
 
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import Limits, ProtocolError, RequestReader
 
@@ -19,15 +15,8 @@ REDIS_MODULE_TYPE: Final = "ft_index0"
 """The module data in which Redis saves its own definitions."""
 DEFINE: Final = b"FT._DEFINE"
 """The command with which a sharded cluster propagates all definitions, in the format of AUX_FIELD."""
-MEMORY_OPTIONS: Final = ("NOFREQS", "NOFIELDS", "NOOFFSETS")
-"""The options of FT.CREATE that need Capability.INDEX_OPTIONS."""
 VAMANA: Final = "SVS-VAMANA"
 
-_NEEDED_FOR: Final = {
-    Capability.FILTER_AND_VAMANA: ("FILTER", VAMANA),
-    Capability.INDEX_OPTIONS: MEMORY_OPTIONS,
-}
-"""The newest comes first. A node that has one of these has the later ones too."""
 _STAMP: Final = b"STAMP"
 _CHANGE_IDS_MAX: Final = 32
 _RECORDS: Final = (b"FT.CREATE", b"FT.ALTER", b"FT.ALIASADD")
@@ -44,25 +33,6 @@ _CHANGES: Final = {*_PUBLIC_NAMES.values(), b"FT.ALIASUPDATE", b"FT.SYNUPDATE", 
 
 def encode(commands: Iterable[list[bytes]]) -> bytes:
     return b"".join(map(encode_command, commands))
-
-
-def capability_for(options: Iterable[str]) -> Capability:
-    """Returns what a node needs to hold indexes with these options."""
-    used = set(options)
-    return next((each for each, words in _NEEDED_FOR.items() if used.intersection(words)), Capability.SEARCH)
-
-
-def _options_of(request: list[bytes]) -> Iterator[str]:
-    """Yields the options and vector algorithms of FT.CREATE or FT.ALTER, but no prefix or field name."""
-    words = (each.upper().decode("latin-1") for each in request[2:])
-    for word in words:
-        if word == "SCHEMA":
-            break
-        yield word
-        if word in ("PREFIX", "STOPWORDS"):
-            with suppress(ValueError, OverflowError):  # Such an index cannot be loaded anyway.
-                list(islice(words, int(float(next(words, "")))))
-    yield from (word for kind, word in pairwise(words) if (kind, word) == ("VECTOR", VAMANA))
 
 
 def _records(field: bytes) -> list[list[bytes]]:
@@ -124,12 +94,6 @@ class Definitions:
         records = _records(field)
         stamps = [Stamp(int(each[1]), int(each[2]), (*each[3:],)) for each in records if each[0] == _STAMP]
         return cls([each for each in records if each[0] in _RECORDS], *stamps[:1])
-
-    @cached_property
-    def capability(self) -> Capability:
-        """What a node needs to hold them all."""
-        requests = chain.from_iterable(self.indexes.values())
-        return capability_for(chain.from_iterable(map(_options_of, requests)))
 
     def of_index(self, name: bytes) -> list[list[bytes]]:
         """Returns the requests of the index with this name or alias, or none."""

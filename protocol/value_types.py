@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.module_data import Field, SavedField, module_id, write_fields
 from starling.protocol.rdb.writer import Writer
@@ -58,8 +57,6 @@ class ValueType(NamedTuple):
 
     It keeps its position in the list, which starts empty. The value may be another one by the next step.
     """
-    capability: Capability = NO_CAPABILITIES
-    """The one of DATA_FEATURES that a node needs to hold such a value."""
     commands: Callable[[Any, bytes], Iterator[list[bytes]]] | None = None
     """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
     checks_size: bool = False

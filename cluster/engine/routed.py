@@ -44,7 +44,7 @@ NOTE: Final = b"note"
 
 FIND_SCRIPTS: Final = b"(scripts)"
 """Asks for script_fields() of the cached scripts among some SHA-1s. Unlike SCRIPT SHOW, it needs no
-permission, because the client never sees the reply. Earlier releases answer with an error.
+permission, because the client never sees the reply.
 """
 FROM_ENTRY_NODE: Final = (CONTROL, FIND_SCRIPTS, OFFER)
 

@@ -34,8 +34,7 @@ the old key back. Listing or counting the keys of a migrating slot is held for t
 to decide that the migration is complete.
 
 A primary that neither owns nor imports slots has no agreed set, because no replica is ever elected to replace
-it. The same holds for a primary that imports its first slots while some voters run an older release. In both
-cases all connected replicas count as in sync.
+it. All its connected replicas count as in sync.
 """
 
 from __future__ import annotations

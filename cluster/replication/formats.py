@@ -14,15 +14,11 @@ from typing import Final
 
 from starling.cluster.replication.primary import Replica
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.gossip.capabilities import DATA_FEATURES
-from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import versions
 from starling.protocol.rdb.packed import AMBIGUOUS_BYTES_MIN
 
 ORIGIN_FIELD: Final = b"origin-rdb-version"
 """The RDB auxiliary field that keeps `Formats.origin` across restarts and full syncs."""
-FEATURES_FIELD: Final = b"data-features"
-"""The same for `Formats.held_features`."""
 
 _ORIGINS: Final = (versions.REDIS_8_6, versions.REDIS_8_8, versions.VALKEY_9, versions.VALKEY_9_0)
 _AMBIGUOUS_PAYLOAD_BYTES_MIN: Final = AMBIGUOUS_BYTES_MIN // 100
@@ -34,19 +30,12 @@ class Formats:
 
     `origin` is the RDB version of the server that the data came from, if its format matters.
     `field_expiry_offset` is the replication offset of the last write that set a hash field TTL, or 0.
-    `feature_offsets` has the same for each of DATA_FEATURES that this process has written or replayed.
-    `held_features` are those that keys may need, so that an upgrade without them costs no search for such
-    keys. `found_key` is the result of the last search. `refused_features` are those of the value types for
-    which a write has been refused.
     """
 
     def __init__(self, options: ServerOptions) -> None:
         self._options = options
         self.origin = versions.REDIS_7_0
         self.field_expiry_offset = 0
-        self.feature_offsets: dict[int, int] = {}
-        self.held_features = self.refused_features = 0
-        self.found_key = b""
 
     @property
     def configured(self) -> int | None:
@@ -55,10 +44,6 @@ class Formats:
 
     def loaded(self, version: int, aux: Mapping[bytes, bytes]) -> None:
         """Notes where the data came from, given the version and auxiliary fields of a loaded RDB file."""
-        # Redis 7.4 never writes this version. Another server's file does not say which features it needs.
-        is_ours = version == versions.REDIS_7_0 and aux.get(b"redis-ver", b"").startswith(b"7.4.")
-        features = parse_integer(aux.get(FEATURES_FIELD, b"0")) if is_ours else None
-        self.held_features |= DATA_FEATURES if features is None else features & DATA_FEATURES
         if version >= versions.VALKEY_9:
             version = max(versions.VALKEY_9, versions.of_valkey(aux.get(b"valkey-ver", b"")))
         elif version > versions.REDIS_8_8:
@@ -68,8 +53,7 @@ class Formats:
 
     def aux_fields(self, version: int) -> dict[bytes, bytes]:
         """Returns the auxiliary fields for an RDB file of this version."""
-        fields = {ORIGIN_FIELD: b"%d" % self.origin} if max(version, self.origin) in _ORIGINS else {}
-        return fields | {FEATURES_FIELD: b"%d" % self.held_features} if self.held_features else fields
+        return {ORIGIN_FIELD: b"%d" % self.origin} if max(version, self.origin) in _ORIGINS else {}
 
     def for_saving(self, needs: Callable[[int], bool]) -> int:
         """Returns the version for a file or DUMP payload, whose reader is unknown.

@@ -9,7 +9,7 @@ cdef class Replica:
     cdef public long long port
     cdef public str announced_host, state
     cdef public long long ack_offset, synced_offset, ack_ms
-    cdef public bint supports_eof, supports_psync2, supports_rdb_channel, skips_publish
+    cdef public bint supports_eof, supports_psync2, supports_rdb_channel
     cdef public object main_session_id, rdb_version
     cdef public str probe
     cdef public bint rdb_only
@@ -20,7 +20,7 @@ cdef class Replica:
     cdef public long long told_offset, diverged_at, next_offset
     cdef public object unsent_bytes
     cdef public bint is_leaving
-    cdef public unsigned long long lacking
+    cdef public long long features
     cdef public str archive_id
 
     cpdef bint knows_epoch(self, object epoch) except -1

@@ -44,7 +44,7 @@ class Replica:
     - `unsent_bytes()` returns the size of its connections' output buffers.
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     - `is_leaving` is true once it has announced its shutdown.
-    - `lacking` has the DATA_FEATURES that it lacks because it is a node of an older release.
+    - `features` has the bits of its REPLCONF capa features, which only Starling nodes send.
     - `archive_id` is set if this is the connection of `starling archive`.
     """
 
@@ -59,7 +59,6 @@ class Replica:
     supports_eof: bool = False
     supports_psync2: bool = False
     supports_rdb_channel: bool = False
-    skips_publish: bool = False
     main_session_id: int | None = None
     rdb_version: int | None = None
     probe: str = NO_PROBE
@@ -76,7 +75,7 @@ class Replica:
     next_offset: int = 0
     unsent_bytes: Callable[[], int] = _nothing_unsent
     is_leaving: bool = False
-    lacking: int = 0
+    features: int = 0
     archive_id: str = ""
 
     @property
@@ -86,7 +85,7 @@ class Replica:
 
     def knows_epoch(self, epoch: int) -> bool:
         """Returns whether the replica knows this config epoch of ours once it has reached `told_offset`.
-        Releases up to 1.0 are assumed to: they would take being told for a write, and so seem newer than us.
+        One that is not a cluster member needs no epoch.
         """
         reported = self.data.primary_epoch if self.data is not None else None
         return reported is None or reported >= epoch or self.told_epoch >= epoch
@@ -102,11 +101,6 @@ class Replica:
         if self.rdb_version is not None or self.rdb_only:
             return self.rdb_version
         return versions.REDIS_7_0
-
-    @property
-    def repeats_publish(self) -> bool:
-        """Whether it is a member of an older release, which sends a PUBLISH in the stream to all members."""
-        return not self.skips_publish and bool(self.node_id)
 
     @property
     def is_online(self) -> bool:

@@ -253,12 +253,6 @@ class PrimarySide:
         )
         if relies_on_aof and not self._shares_token(replica.offer):
             return "Partial resynchronization not accepted: Either node may have unreplicated changes"
-        if replica.repeats_publish and requested_offset <= ours.published_offset:
-            return f"Replica {replica.address} runs an older release, which would repeat Pub/Sub messages."
-        for feature, offset in ours.formats.feature_offsets.items():
-            # The offset of a write that was replayed from the AOF is unknown.
-            if replica.lacking & feature and requested_offset <= max(offset, ours.loaded_aof_offset):
-                return f"Replica {replica.address} runs an older release, which could not apply the backlog."
         return ""
 
     def info_fields(self, now_ms: int, port_of: Callable[[Replica], int]) -> dict[str, str | int]:

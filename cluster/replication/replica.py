@@ -22,10 +22,10 @@ from starling.protocol.error_texts import (
     LINK_SILENT,
     LINK_TIMED_OUT,
 )
-from starling.protocol.gossip.capabilities import DATA_FEATURES
 from starling.protocol.history import FIRST_TOKEN
 from starling.protocol.psync import (
     COMPARING_DATA,
+    DATA_FEATURES,
     FEATURES_CAPABILITY,
     FIELD_EXPIRY_CAPABILITY,
     LINE_BYTES_MAX,
@@ -159,7 +159,7 @@ Effect: TypeAlias = (
 
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
 _PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
-_SEND_PRIMARY_ID, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
+_SEND_PRIMARY_ID = "REPLCONF cluster-primary-id"
 _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _NO_PASSWORD = b"without any password configured"
 _VALKEY_VERSION = b"9.0.0"
@@ -219,7 +219,6 @@ class PrimaryLink:
         self._acked_ms = 0
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
         self._ack_requested = False
-        self._knows_node_ids = True
         self._main_client_id = b""
         """The primary's ID for our first connection, if it has asked for an RDB channel."""
         self._link = self._replica_side.link
@@ -455,16 +454,14 @@ class PrimaryLink:
             )
         if request == _MEMBER_LOGIN:
             self._introduce(is_logged_in=line == b"+OK")
-        elif request in (_MYID, _MYID_VALUE):
-            self._on_node_id(request, line)
         elif request == _SEND_PRIMARY_ID and line.startswith(b"-"):
-            # The server cannot check its ID for us (an older release, or not Starling), so check it here.
-            self._request(_MYID, b"CLUSTER", b"MYID")
+            # Another server may now have the primary's address. A sync would replace this shard's data.
+            expected, text = self._replica_side.primary_id, line.decode("latin-1")
+            raise PsyncError(f"The server at the address of MASTER is not node {expected}: {text}")
         elif _NO_PASSWORD in line and self._replica_side.primary_id and self._options.requirepass:
             # A password is being added node by node, and the primary needs a replica to hand over to.
             self._log("warning", "MASTER has no password yet. Continuing without masterauth.")
         elif line.startswith(b"-") and not line.endswith(b"option: version"):
-            self._knows_node_ids &= request != "REPLCONF cluster-node-id"
             text = line.decode("latin-1")
             if request == "AUTH":
                 raise PsyncError(f"Unable to AUTH to MASTER: {text}")
@@ -490,20 +487,6 @@ class PrimaryLink:
                 )
             failover = (b"FAILOVER",) if self._primary_side.failover_state == FAILING_OVER else ()
             self._write(b"PSYNC", replication_id.encode(), b"%d" % offset, *failover)
-
-    def _on_node_id(self, request: str, line: bytes) -> None:
-        """Handles one line of the reply to CLUSTER MYID. Raises PsyncError if the server is not our primary.
-
-        A different node may now have the primary's address. Syncing from that node would replace this shard's
-        data.
-        """
-        expected, text = self._replica_side.primary_id, line.decode("latin-1")
-        if request == _MYID and text.startswith("$"):
-            self._pending_requests.append(_MYID_VALUE)
-        elif text.startswith("-NOPERM") and self._knows_node_ids:
-            self._log("warning", "Can't verify the node id of MASTER: masteruser may not run CLUSTER MYID.")
-        elif text != expected:
-            raise PsyncError(f"The server at the address of MASTER is not node {expected}: {text}")
 
     def _on_answer(self, line: bytes) -> None:
         self._link.is_comparing = line[1:] == COMPARING_DATA
@@ -542,7 +525,7 @@ class PrimaryLink:
     def _on_continue(self, answer: Continue) -> None:
         replication, old_id, old_offset = self._replication, self._replication.id, self._replication.offset
         if answer.history is None:
-            # Redis and earlier releases do not compare tokens.
+            # Redis does not compare tokens.
             if replication.offer().is_from_aof and replication.token != FIRST_TOKEN:
                 self._link.wants_full_sync = True
                 raise PsyncError("My AOF may have changes that were not replicated, so I need a full sync.")
@@ -635,8 +618,7 @@ class PrimaryLink:
                 ):
                     self._batch.marker, self._batch.marker_index = argv[-1], len(self._batch.commands)
             elif name in (b"publish", b"spublish") and self._replica_side.node_id:
-                # A cluster member gets the message over the bus.
-                self._replication.published_offset = self._replication.offset + self._raw_bytes
+                pass  # A cluster member gets the message over the bus.
             elif name not in (b"ping", b""):
                 self._add(argv, raw)
                 self._batch_bytes = self._raw_bytes

@@ -15,7 +15,7 @@ cdef class Replication:
     cdef public long long offset, data_offset, written_offset, data_generation, unpropagated_changes
     cdef public int database
     cdef public bint _must_select, _is_from_aof, has_outdated_proof, offset_frozen
-    cdef public long long synced_offset, published_offset, loaded_aof_offset
+    cdef public long long synced_offset, loaded_aof_offset
     cdef public object data, earlier_ids, _options, _rng, _token
 
     cpdef bint awaits_aof(self) except -1

@@ -56,7 +56,6 @@ class Replication:
     offset              the number of stream bytes so far (master_repl_offset)
     data_offset         the offset after the stream's last write or SELECT
     written_offset      on a replica, the offset after the last applied write; PINGs do not advance it
-    published_offset    on a cluster node, the offset after the stream's last PUBLISH or SPUBLISH
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     loaded_aof_offset   the offset that this node has loaded from its AOF, or -1
     offset_frozen       a replica is catching up for a manual failover or shutdown, so not even PINGs are sent
@@ -74,7 +73,7 @@ class Replication:
         self.earlier_ids: Ancestors = ()
         self.ancestors: Ancestors = ()
         self.primary: tuple[str, int] | None = None
-        self.offset = self.data_offset = self.written_offset = self.published_offset = 0
+        self.offset = self.data_offset = self.written_offset = 0
         self.synced_offset = self.loaded_aof_offset = -1
         self.offset_frozen = self.has_outdated_proof = False
         self.pinned: Position | None = None
@@ -314,8 +313,7 @@ class Replication:
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
-        self.formats.field_expiry_offset = self.published_offset = 0
-        self.formats.feature_offsets = dict.fromkeys(self.formats.feature_offsets, 0)
+        self.formats.field_expiry_offset = 0
 
     def note_field_expiry(self) -> None:
         """Records that the current command sets a hash field TTL, which not every replica can apply."""

@@ -85,7 +85,7 @@ def _counts(index: Index) -> dict[bytes, int]:
         b"total_bytes": index.memory_bytes(),
         b"indexing_ns": index.indexing_ns,
         b"builds": int(index.is_building()),
-        # Release 1.3 divides these two by name. An index without documents is complete too.
+        # FT.INFO divides the sums of these two. An index without documents is complete too.
         b"scanned_slots": done if index.is_building() else done or 1,
         b"slots": total or 1,
         b"uses": index.uses,

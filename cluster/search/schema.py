@@ -10,9 +10,8 @@ from typing import Any
 
 from starling.cluster.search.words import DEFAULT_STOPWORDS, folded_words
 from starling.protocol.keyslot import hash_tag, key_slot
-from starling.protocol.search_definitions import MEMORY_OPTIONS
 
-INDEX_FLAGS = (*MEMORY_OPTIONS, "NOHL", "MAXTEXTFIELDS")
+INDEX_FLAGS = ("NOFREQS", "NOFIELDS", "NOOFFSETS", "NOHL", "MAXTEXTFIELDS")
 """The options of an index that have no value, in the order of FT.INFO."""
 
 
@@ -78,11 +77,6 @@ class Schema:
     flags: frozenset[str] = frozenset()
     """Some of INDEX_FLAGS."""
     filter: Filter | None = None
-
-    def options(self) -> set[str]:
-        """Returns the keywords that decide which releases can hold the index."""
-        algorithms = {field.vector.algorithm for field in self.fields if field.vector}
-        return {*self.flags, *algorithms, *(["FILTER"] if self.filter else [])}
 
     @cached_property
     def by_name(self) -> dict[bytes, Field]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.server.features import record_feature
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 from starling.protocol.search_definitions import DEFINE, Definitions
@@ -37,9 +36,7 @@ def stamp_change(server: Server, change_id: bytes) -> list[bytes]:
 
 def _to_propagate(server: Server) -> list[bytes]:
     """It counts no change, or a restarted primary would no longer yield to a replica with more data."""
-    definitions = server.search.definitions()
-    record_feature(server, definitions.capability.value)
-    return [DEFINE, definitions.encoded]
+    return [DEFINE, server.search.definitions().encoded]
 
 
 def drop_after_flush(server: Server) -> None:
@@ -81,16 +78,14 @@ def consider_offer(server: Server, encoded: bytes) -> Reply:
     is_unready = core.local_copy.is_comparing_data or (server.lacks_in_sync_replicas and core.me.owned)
     if is_held or is_unready or not core.is_ok:
         return _NOT_NOW
-    return adopt(server, offered)
+    adopt(server, offered)
+    return OK
 
 
-def adopt(server: Server, offered: Definitions) -> Reply:
-    if any(each.lacking & offered.capability for each in server.primary_side.replicas):
-        return ErrorReply(b"ERR A replica's older release cannot keep the indexes. Upgrade or remove it")
+def adopt(server: Server, offered: Definitions) -> None:
     if dropped := server.search.indexes.keys() - offered.indexes.keys():
         server.host.log("notice", f"Dropping {len(dropped)} search indexes that the cluster no longer has")
     try:
         server.search.adopt(offered)
     finally:
         server.runner.propagate(0, _to_propagate(server))
-    return OK

@@ -17,7 +17,6 @@ from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.session.pubsub import PubSub
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.gossip.capabilities import Capability
 
 HELD_OVERHEAD_BYTES = 384
 
@@ -71,20 +70,12 @@ class Publications:
         return replication.primary is None and replication.pinned is None and bool(core and core.me.owned)
 
     def _stream(self, channel: bytes, message: bytes, sharded: bool) -> None:
-        core, replication = self._core, self._replication
-        if core is None or replication.offset_frozen or self._primary_side.is_archive_only:
+        replication = self._replication
+        if replication.offset_frozen or self._primary_side.is_archive_only:
             return
         if 0 < self._options.client_output_buffer_limit["slave"][0] <= len(message):
             return  # It would disconnect every replica, and reach none.
-        # An older release would deliver this copy too, and send it to all members again.
-        for peer in core.members.others:
-            if peer.lacks(Capability.STREAMED_PUBLISH):
-                return
-        for replica in self._primary_side.replicas:
-            if replica.repeats_publish:
-                return
         replication.feed_control([b"SPUBLISH" if sharded else b"PUBLISH", channel, message])
-        replication.published_offset = replication.offset
 
     # Receiving
 

@@ -10,3 +10,8 @@ REDIS_VERSION = REDIS_VERSIONS["8.4"]
 """The default, which is also shown where no configuration has been loaded."""
 RDB_REDIS_VERSION = "7.4.7"
 """The redis-ver field of our RDB files. Nodes recognize each other's files by it (replication/formats.py)."""
+UNSUPPORTED_RELEASE = (
+    "it runs a release before 1.4. "
+    "Upgrade every node to 1.4 first, or stop the whole cluster and start it with this release."
+)
+"""Says why a peer is refused, and what to do."""

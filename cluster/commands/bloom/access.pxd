@@ -1,10 +1,7 @@
 from starling.cluster.commands.allocations cimport check_allocation
 from starling.cluster.server.context cimport Context
-from starling.cluster.server.features cimport use_feature
 from starling.cluster.store.bloom.layout cimport allocate
 from starling.cluster.store.bloom.value_type cimport BloomFilter
-
-cdef object _BLOOM
 
 cpdef BloomFilter existing(Context ctx, bytes key)
 cpdef BloomFilter for_write(Context ctx, bytes key)

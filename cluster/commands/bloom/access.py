@@ -6,18 +6,14 @@ from functools import partial
 
 from starling.cluster.commands.allocations import check_allocation
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import use_feature
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.layout import Blueprint, allocate
 from starling.cluster.store.bloom.value_type import BloomFilter
-from starling.protocol.gossip.capabilities import Capability
 
 NO_MEMORY = "ERR Insufficient memory to create filter"
 NOT_FOUND = "ERR not found"
 PER_ITEM = "O(k) for each item and sub-filter, where k is the number of hashes."
-
-_BLOOM = Capability.BLOOM.value
 
 reading = partial(command, group="bloom", since="8.0.0", flags="READONLY FAST", keys="RO ACCESS")
 writing = partial(command, group="bloom", since="8.0.0", flags="WRITE DENYOOM", keys="RW ACCESS UPDATE")
@@ -31,8 +27,7 @@ def existing(ctx: Context, key: bytes) -> BloomFilter:
 
 
 def for_write(ctx: Context, key: bytes) -> BloomFilter | None:
-    """Returns the filter at a key, or None if the key is missing. Every write must call it first."""
-    use_feature(ctx, _BLOOM)
+    """Returns the filter at a key, or None if the key is missing."""
     return ctx.db.typed_for_write(key, BloomFilter)
 
 

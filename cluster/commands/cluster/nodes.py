@@ -17,7 +17,7 @@ from starling.cluster.server.host import Host
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.resp.types import Repeated, Reply, Verbatim
 
 PER_NODE = "O(N) where N is the total number of Cluster nodes"
@@ -121,7 +121,6 @@ def cluster_count_failure_reports(ctx: Context, node_id: bytes) -> Reply:
 def cluster_info(ctx: Context) -> Reply:
     """Returns the cluster's state and statistics as this node sees them."""
     fields = info_fields(core_of(ctx), ctx.server.host)
-    fields.update(_older_releases(ctx, core_of(ctx).members.lacking))
     if ctx.server.loading and not ctx.server.replica_side.syncing:
         fields["cluster_state"] = "fail"  # The node is starting, and has only its nodes.conf to go by.
     # redis-py fails on a line with a second colon, so an address is written as host.port.
@@ -323,13 +322,3 @@ def _shard_node(ctx: Context, core: Core, peer: Peer) -> Reply:
     node[b"replication-offset"] = replication.offset if is_me else peer.replication_offset
     node[b"health"] = health
     return node
-
-
-def _older_releases(ctx: Context, lacking: dict[str, int]) -> dict[str, str]:
-    """A member of release 1.3 or later is in nobody's way until a write has been refused because of it."""
-    wanted = Capability.JSON | Capability.SEARCH | ctx.server.replication.formats.refused_features
-    older = sorted(each for each, bits in lacking.items() if bits & wanted)
-    names = [str(each.name) for each in wanted if any(bits & each for bits in lacking.values())]
-    if not older:
-        return {}
-    return {"cluster_older_release_ids": " ".join(older), "cluster_older_release_lacks": " ".join(names)}

@@ -1,10 +1,9 @@
 from starling.cluster.server.context cimport Context
-from starling.cluster.server.features cimport use_feature
 from starling.cluster.store.json.document cimport Document
 from starling.cluster.store.json.parser cimport Parsed, parse
 
 cdef long long _BYTES_MAX
-cdef object _PRIMARY, _JSON
+cdef object _PRIMARY
 
 
 cpdef Document lookup(Context ctx, bytes key, bint writes)

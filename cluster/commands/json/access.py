@@ -6,20 +6,17 @@ from __future__ import annotations
 from functools import partial
 
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import use_feature
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.json.document import Document
 from starling.cluster.store.json.parser import DEPTH_MAX, STORED_DEPTH_MAX, Parsed, parse
-from starling.protocol.gossip.capabilities import Capability
 
 NO_SUCH_KEY = "ERR could not perform this operation on a key that doesn't exist"
 NOT_AN_INTEGER = "Couldn't parse as integer"
 
 _BYTES_MAX = 512 * 1024 * 1024
 _PRIMARY = Kind.PRIMARY
-_JSON = Capability.JSON.value
 
 _json_command = partial(
     command,
@@ -32,9 +29,7 @@ writing = partial(_json_command, flags="WRITE DENYOOM", keys="RW ACCESS UPDATE")
 
 
 def lookup(ctx: Context, key: bytes, writes: bool) -> Document | None:
-    """Returns the document at a key, or None if the key is missing. Every write must call it first."""
-    if writes:
-        use_feature(ctx, _JSON)
+    """Returns the document at a key, or None if the key is missing."""
     try:
         return ctx.db.typed_for_write(key, Document) if writes else ctx.db.typed(key, Document)
     except CommandError:

@@ -4,7 +4,6 @@ from starling.cluster.commands.expirations cimport expires_now
 from starling.cluster.commands.keys.generic cimport put_new
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
-from starling.cluster.server.features cimport use_value
 from starling.cluster.store.dump cimport payload_of, restore
 
 cdef long long _INT64_MAX

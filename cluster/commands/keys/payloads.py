@@ -9,7 +9,6 @@ from starling.cluster.commands.expirations import expires_now
 from starling.cluster.commands.keys.generic import put_new
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import use_value
 from starling.cluster.server.migration.restore_tokens import RETURNING, TOKEN_OPTION
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
@@ -102,7 +101,6 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
             ctx.changed(key, b"del")
             ctx.propagate_instead([[b"DEL", key]])
         return OK
-    use_value(ctx, value)
     ctx.db.discard(key)
     put_new(ctx.db, key, value, expire_ms)
     if type(value) is not bytes and has_field_expiry(value):

@@ -201,7 +201,7 @@ def _store(ctx: Context, key: bytes, selected: _Selection, options: _SortOptions
     size = len(result)
     # With BY and ALPHA, members of equal weight keep the order of their set, which differs between nodes.
     may_tie = options.by is not None and options.alpha
-    # In a sharded cluster, a replica of an earlier release refuses the patterns.
+    # A Redis 7.0 cluster node that loads our AOF refuses the patterns.
     may_be_refused = ctx.server.is_sharded and (options.by is not None or len(options.get) > 0)
     if (may_tie or may_be_refused) and ctx.propagates():
         ctx.propagate_instead([[b"DEL", key], *([[b"RPUSH", key, *result]] if size else [])])

@@ -146,7 +146,7 @@ def lrem(ctx: Context, key: bytes, count: bytes, element: bytes) -> Reply:
 
 
 def _remove(ctx: Context, key: bytes, count_text: bytes, element: bytes) -> int:
-    # An older primary may propagate the lowest count, which it does not refuse.
+    # An AOF or an older Redis primary may hold the lowest count, which was not always refused.
     count = int64(count_text) if ctx.session.kind is _PRIMARY else negatable(count_text)
     value = ctx.db.typed_for_write(key, List)
     if value is None:

@@ -10,14 +10,11 @@ from starling.cluster.commands.search.slices import POSTPONE, Calls, run_steps
 from starling.cluster.search.steps import FieldNotBuilt
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import record_feature, use_feature
 from starling.cluster.session.acl.selector import ANY, READ
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import Reply
-from starling.protocol.search_definitions import capability_for
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
@@ -62,15 +59,6 @@ def find_index(ctx: Context, name: bytes, missing: bytes) -> Index:
         raise CommandError(missing)
     check_access(ctx, index.schema)
     return index
-
-
-def before_change(ctx: Context, schema: Schema, *, drops: bool = False, deletes: bool = False) -> None:
-    """Call it before a change to a definition. `drops` is for FT.DROPINDEX, and `deletes` for its DD."""
-    check_access(ctx, schema, deletes=deletes)
-    if drops:  # An older node must not prevent this, since it is not synced until the last index is gone.
-        record_feature(ctx.server, Capability.SEARCH.value)
-    else:
-        use_feature(ctx, capability_for(schema.options()).value)
 
 
 def run_query(

@@ -103,7 +103,7 @@ class Aggregation:
         parts = yield from shards.gather(task + (after or b""))
         from starling.cluster.search.aggregation.sharded import MergingPipeline
 
-        pipeline = MergingPipeline(shards.schema(), self.request, shards.budget, self._rng, after)
+        pipeline = MergingPipeline(shards.schema(), self.request, shards.budget, self._rng)
         result = yield from pipeline.run([part.chunks for part in parts])
         shards.budget.close()
         return result

@@ -10,7 +10,6 @@ from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
 
 from starling.cluster.commands.search.access import (
-    before_change,
     check_access,
     find_index,
     search_command,
@@ -18,7 +17,6 @@ from starling.cluster.commands.search.access import (
 from starling.cluster.commands.search.deletion import delete_documents
 from starling.cluster.commands.search.shards.changes import change_everywhere
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import use_feature
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply
@@ -80,12 +78,6 @@ def _changed(ctx: Context, *commands: list[bytes]) -> Reply:
     return OK
 
 
-def _to_change(ctx: Context, name: bytes, missing: bytes) -> Index:
-    index = find_index(ctx, name, missing)
-    before_change(ctx, index.schema)
-    return index
-
-
 def _check_name(ctx: Context, name: bytes) -> None:
     """A new index or alias must not take over the name by which other users reach their index."""
     for names in (ctx.server.search.indexes, ctx.server.search.aliases):
@@ -104,7 +96,7 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
         raise CommandError("Index already exists")
     schema = parse_schema(name, args)
     _check_name(ctx, name)
-    before_change(ctx, schema)
+    check_access(ctx, schema)
     ctx.server.search.create(schema, args)
     return _changed(ctx, [b"FT._CREATEIFNX", name, *args])
 
@@ -130,11 +122,10 @@ def alter_if_new(ctx: Context, name: bytes, *args: bytes) -> Reply:
 def _alter(ctx: Context, name: bytes, args: Sequence[bytes], *, if_new: bool) -> Reply:
     from starling.cluster.search.definitions import altered_schema
 
-    index = _to_change(ctx, name, b"Unknown index name")
+    index = find_index(ctx, name, b"Unknown index name")
     schema = altered_schema(index.schema, args, if_new=if_new)
     if schema is index.schema:
         return OK
-    before_change(ctx, schema)  # A new field can need a later release than the index did.
     ctx.server.search.alter(schema, args)
     return _changed(ctx, [b"FT._ALTERIFNX", schema.name, *args])
 
@@ -176,7 +167,7 @@ def _drop_option(ctx: Context, known: bytes) -> bytes:
 
 def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
     index = find_index(ctx, name, b"Unknown Index name")
-    before_change(ctx, index.schema, drops=True, deletes=deletes)
+    check_access(ctx, index.schema, deletes=deletes)
 
     def drop_definition() -> list[list[bytes]]:
         ctx.server.search.drop(index)
@@ -193,7 +184,7 @@ def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
 
 
 def _target(ctx: Context, name: bytes) -> Index:
-    index = _to_change(ctx, name, _NO_TARGET)
+    index = find_index(ctx, name, _NO_TARGET)
     if index.schema.name != name:
         raise CommandError(_NO_TARGET)
     return index
@@ -232,7 +223,7 @@ def delete_alias(ctx: Context, alias: bytes) -> Reply:
     if alias not in aliases:
         find_index(ctx, alias, b"Alias does not exist")
         raise CommandError("Alias does not belong to provided spec")
-    before_change(ctx, aliases[alias].schema)
+    check_access(ctx, aliases[alias].schema)
     ctx.server.search.set_alias(alias, None)
     return _changed(ctx, [b"FT._ALIASDELIFX", alias])
 
@@ -255,7 +246,6 @@ def define(ctx: Context, encoded: bytes) -> Reply:
         definitions = Definitions.decode(encoded)
     except ValueError as error:
         raise CommandError(f"ERR {error}") from None
-    use_feature(ctx, definitions.capability.value)
     server.dirty += 1
     server.search.adopt(definitions if server.is_sharded else Definitions(definitions.requests))
     return OK

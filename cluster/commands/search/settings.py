@@ -13,7 +13,6 @@ from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
 from starling.cluster.spec.search_directives import UNLIMITED
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.integers import parse_integer
 from starling.protocol.resp.types import MapReply, Reply, Status
 
@@ -53,16 +52,9 @@ def with_settings(ctx: Context, args: tuple[bytes, ...]) -> tuple[bytes, ...]:
         options.search_min_prefix,
         options.search_max_prefix_expansions,
     )
-    if limits == _DEFAULT_LIMITS or _has_older_shards(ctx):
+    if limits == _DEFAULT_LIMITS:
         return args
     return (LIMITS, b"%d %d %d" % limits, *args)
-
-
-def _has_older_shards(ctx: Context) -> bool:
-    """They would refuse a query with limits, which came in the same release as this capability."""
-    core = ctx.server.core
-    lacking = core.members.lacking.values() if core is not None and ctx.server.is_sharded else ()
-    return any(each & Capability.FILTER_AND_VAMANA for each in lacking)
 
 
 # Like CONFIG, these act on the node that gets them, so they are not in the group of the other FT commands.

@@ -10,15 +10,12 @@ from functools import partial
 
 from starling.cluster.commands.arguments import float64, integer
 from starling.cluster.server.context import Context
-from starling.cluster.server.features import use_feature
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.suggestions.completion import completions
 from starling.cluster.store.suggestions.dictionary import Dictionary, decoded, is_storable, unpacked
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import Reply
 
-_SUGGESTIONS = Capability.SUGGESTIONS.value
 _LABELS = {b"PAYLOAD": "Invalid payload", b"MAX": "MAX"}
 
 _command = partial(command, group="suggestion", acl="SEARCH", since="8.0.0", complexity="O(log N)")
@@ -42,7 +39,6 @@ def _options(args: tuple[bytes, ...], flags: bytes, valued: bytes, unknown: byte
 def sugadd(ctx: Context, key: bytes, string: bytes, score: bytes, *args: bytes) -> Reply:
     """Adds a string to a suggestion dictionary, or changes its score, and returns the number of strings."""
     options = _options(args, b"INCR", b"PAYLOAD", b"Unknown argument `%b`")
-    use_feature(ctx, _SUGGESTIONS)
     dictionary = ctx.db.typed_for_write(key, Dictionary)
     [weight] = array("f", [float64(score, "ERR invalid score")])
     if dictionary is None:
@@ -89,7 +85,6 @@ def sugget(ctx: Context, key: bytes, prefix: bytes, *args: bytes) -> Reply:
 @_command("FT.SUGDEL", "key string", flags="WRITE", keys="RW DELETE")
 def sugdel(ctx: Context, key: bytes, string: bytes) -> Reply:
     """Deletes a string from a suggestion dictionary. An empty dictionary is kept."""
-    use_feature(ctx, _SUGGESTIONS)
     dictionary, text = ctx.db.typed_for_write(key, Dictionary), string.partition(b"\0")[0]
     if dictionary is None or not is_storable(text) or not dictionary.root.remove(text):
         return 0

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
-from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
+from starling.cluster.commands.sharing import share_or_run, shares_changes
 from starling.cluster.core.data.shared_content import Entry, Kind
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
-from starling.cluster.server.shared.entries import ACL_SAVED_BY, credentials, user_value
+from starling.cluster.server.shared.entries import credentials, user_value
 from starling.cluster.session.acl.rules import (
     channels_text,
     commands_text,
@@ -270,7 +270,6 @@ def acl_load(ctx: Context) -> Reply:
 )
 def acl_save(ctx: Context) -> Reply:
     """Writes the users to the ACL file."""
-    core = ctx.server.core
     if shares_changes(ctx) and not ctx.server.options.aclfile:
         return OK
     _file(ctx)
@@ -282,14 +281,7 @@ def acl_save(ctx: Context) -> Reply:
             "ERR There was an error trying to save the ACLs. Please check the server logs for more "
             "information"
         ) from error
-    if core is None or not shares_changes(ctx):
-        return OK
-
-    def record_saver(draft: Draft) -> None:
-        """Keeps a later primary of release 1.0 from loading its older file."""
-        draft.written[ACL_SAVED_BY] = core.me.node_id.encode()
-
-    return share_afterwards(ctx, [record_saver], OK)
+    return OK
 
 
 def _file(ctx: Context) -> str:

@@ -204,7 +204,7 @@ def _set_id(ctx: Context, key: bytes, top: bytes, options: tuple[bytes, ...]) ->
     stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
-    # Otherwise XADD could reuse the ID of a deleted entry. An older primary does not check this.
+    # Otherwise XADD could reuse the ID of a deleted entry. An AOF or a Redis 7.0 primary may do so.
     if id_ < stream.max_deleted_id and ctx.session.kind is not Kind.PRIMARY:
         raise CommandError("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
     if len(stream):

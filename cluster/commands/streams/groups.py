@@ -226,7 +226,7 @@ def _options(ctx: Context, args: tuple[bytes, ...], takes_mkstream: bool) -> tup
 def _capped(ctx: Context, stream: Stream, entries_read: int | None) -> int | None:
     """Limits a client's ENTRIESREAD to the number of entries ever added, as Redis 8.8 does.
 
-    Replicas get the result, because older ones would not limit it. A primary's number is taken as it is.
+    Replicas get the result, because older Redis versions would not limit it. A primary's number is kept.
     """
     if entries_read is None or entries_read <= stream.entries_added or ctx.session.kind is Kind.PRIMARY:
         return entries_read

@@ -1,7 +1,7 @@
 """Decides whether a node may sync a replica.
 
-A cluster node must be that replica's primary. Its data must also not be older than the replica's, or the sync
-would destroy newer writes.
+The replica must run a supported release. A cluster node must be that replica's primary. Its data must also
+not be older than the replica's, or the sync would destroy newer writes.
 """
 
 from __future__ import annotations
@@ -9,13 +9,28 @@ from __future__ import annotations
 from starling.cluster.core.core import Core
 from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import Replica
-from starling.cluster.server.features import sync_obstacle
 from starling.cluster.server.server import Server
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.position import Content, DataReport, Position
-from starling.protocol.psync import COMPARING_DATA
+from starling.protocol.psync import COMPARING_DATA, DATA_FEATURES
+from starling.protocol.rdb import versions
+
+
+def unsupported_release(host: ReplicaHost, replica: Replica) -> bytes:
+    """Returns an error if the replica is a Starling node that could not load all our data, or else b"".
+
+    It would drop its own data before it noticed. Redis, Valkey and tools report no features, and are synced.
+    """
+    is_starling = replica.node_id or replica.rdb_version == versions.STARLING
+    if not (is_starling and is_server(replica) and DATA_FEATURES & ~replica.features):
+        return b""
+    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE}"
+    host.clients.log_throttled("warning", reason)
+    return b"NOMASTERLINK " + reason.encode()
 
 
 def wrong_primary(core: Core | None, replica: Replica) -> bytes:
@@ -24,20 +39,13 @@ def wrong_primary(core: Core | None, replica: Replica) -> bytes:
         return b""
     if core is None:
         return b"NOMASTERLINK Can't SYNC a cluster replica: cluster support is disabled here"
-    member, me = core.members.get(replica.node_id), core.me
-    if member is None:
+    if core.members.get(replica.node_id) is None:
         # CLUSTER RESET SOFT keeps the node id but forgets all members.
         return b"NOMASTERLINK Can't SYNC: you are not a member of my cluster"
-    expected = replica.primary_id
-    if not expected:
-        # Older releases do not send their primary's id. Use gossip to see if the replica wants another node
-        # that used to have our address.
-        its_primary = core.peers.get(member.primary_id or "", me)
-        expected = its_primary.node_id if its_primary.client_address == me.client_address else me.node_id
-    return b"" if expected == me.node_id else b"NOMASTERLINK Can't SYNC: I am not your primary"
+    return b"" if replica.primary_id == core.me.node_id else b"NOMASTERLINK Can't SYNC: I am not your primary"
 
 
-def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset: int) -> bytes:
+def older_data(host: ReplicaHost, replica: Replica, psync_id: str) -> bytes:
     """Returns an error that refuses PSYNC while this primary, after a restart, is still checking whether a
     replica has newer data, which a full sync would destroy. Returns b"" if the sync may proceed.
     """
@@ -54,31 +62,12 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     # A replica that has the id which we took at the restart got its data from us.
     if (
         loaded is not None
-        and replica.node_id
+        and replica.data is not None
         and (psync_id != host.replication.id or psync_id == loaded.position.id)
+        and (core.local_copy.is_comparing_data or host.is_unchanged_since_start())
     ):
-        data = replica.data or _estimate(psync_id, psync_offset)
-        may_be_newer = replica.data is not None or data.position.offset > loaded.position.offset
-        if core.local_copy.is_comparing_data or (may_be_newer and host.is_unchanged_since_start()):
-            report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
-            core.execute(host.world.now_ms(), report)
+        core.execute(host.world.now_ms(), ReplicaReported(replica.node_id, replica.data))
     return COMPARING_DATA if core.local_copy.is_comparing_data or is_report_only else b""
-
-
-def older_release(host: ReplicaHost, replica: Replica) -> bytes:
-    """Returns an error if the replica's release could not load our data, or else b""."""
-    if not (obstacle := sync_obstacle(host.server, replica)):
-        return b""
-    host.clients.log_throttled("warning", f"Replica {replica.address} cannot be synced: {obstacle}.")
-    return b"NOMASTERLINK Can't SYNC: " + obstacle.encode()
-
-
-def _estimate(psync_id: str, psync_offset: int) -> DataReport:
-    """Estimates how much data a replica has from the replication id and offset in its PSYNC. The estimate
-    errs on the high side. It is needed because replicas on older Starling releases send no report about their
-    data.
-    """
-    return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, DataState.BEHIND)
 
 
 def describe_data(server: Server) -> DataReport:

@@ -130,7 +130,7 @@ class DataCheck:
             job.error = "TRYAGAIN it is failing over"
             return
         now_ms = self._host.clock.refresh()
-        # Redis and older releases ignore a capability that they do not know.
+        # Redis ignores a capability that it does not know.
         self._replication.feed_control([b"REPLCONF", b"capa", b"%b%d" % (job.marker, now_ms)])
         self._fork(job, now_ms)
 

@@ -47,7 +47,6 @@ from starling.cluster.replication.replica_side import CONNECTED, RETRY_MS
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
 from starling.protocol.data_state import DataEvent, DataState
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.history import FIRST_TOKEN, TOKEN_FIELD
 from starling.protocol.position import AUX_FIELD, parse_position
 from starling.protocol.rdb.errors import CorruptFile, UnsupportedFile
@@ -195,9 +194,7 @@ class PrimaryConnection:
         """Announces our shutdown once. Returns True until the primary, having our last ack, closes the link,
         but for at most `wait_ms`.
         """
-        if self._link is None or not (
-            self._replica_side.link_up and self._primary_supports(Capability.LEAVING_REPLICAS)
-        ):
+        if self._link is None or not (self._replica_side.link_up and self._replica_side.primary_id):
             return False
         now_ms = self._host.world.now_ms()
         if self._left_ms is None:
@@ -210,11 +207,6 @@ class PrimaryConnection:
         if self._left_ms is not None:
             self._left_ms = None
             self.kill()
-
-    def _primary_supports(self, capability: Capability) -> bool:
-        core = self._server.core
-        primary = core.members.my_primary() if core is not None else None
-        return primary is not None and primary.supports(capability)
 
     def tick(self) -> None:
         """Runs the protocol's timers and sends keepalive newlines during a full sync. Called by the cron."""
@@ -395,7 +387,7 @@ class PrimaryConnection:
         number = server.slot_state.unsaved_request
         if number == self._reported_request or self._link is None or not server.replica_side.link_up:
             return
-        if self._primary_supports(Capability.SAVED_IMPORTS):
+        if self._replica_side.primary_id:  # Only a cluster node takes this report.
             self._reported_request = number
             self._link.write(unsaved_report(number))
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.replication.admission import older_data, older_release, wrong_primary
+from starling.cluster.node.replication.admission import older_data, unsupported_release, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.archive_points import answer_point, has_data_to_archive
 from starling.cluster.node.replication.channel import ReplicaChannel
@@ -20,7 +20,6 @@ from starling.cluster.node.replication.link_warnings import LinkWarnings
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, SyncSender
-from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import (
     FUNCTIONS,
     ONLINE,
@@ -36,7 +35,6 @@ from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import archiving, data_check
 from starling.protocol.data_state import DataState
-from starling.protocol.gossip.capabilities import DATA_FEATURES
 from starling.protocol.history import OFFER_CAPABILITY, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
@@ -44,7 +42,6 @@ from starling.protocol.psync import (
     FIELD_EXPIRY_CAPABILITY,
     RDB_CHANNEL_CAPABILITY,
     RDB_CHANNEL_SYNC,
-    SKIPS_PUBLISH_CAPABILITY,
     Continue,
 )
 from starling.protocol.rdb import versions
@@ -379,6 +376,9 @@ class ReplicaLinks:
             return self._attach_rdb_channel(channel)
         if channel.replica.archive_id:
             return self._attach_archiver(channel, argv)
+        # This must precede a promotion, because a refused primary resumes its role.
+        if refusal := unsupported_release(self._host, channel.replica):
+            return ErrorReply(refusal)
         if kind == "PSYNC" and len(argv) > 3 and argv[3].lower() == b"failover":
             refusal = self._take_role(session, argv[1])
             if refusal:
@@ -387,7 +387,7 @@ class ReplicaLinks:
         if offset is None:
             return ErrorReply(NOT_AN_INTEGER.encode())
         history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
-        if refusal := self._sync_refusal(channel.replica, history, offset):
+        if refusal := self._sync_refusal(channel.replica, history):
             return ErrorReply(refusal)
         self._host.log("notice", f"Replica {channel.replica.address} asks for synchronization")
         self.flush()
@@ -484,7 +484,7 @@ class ReplicaLinks:
         self._sync_sender.add_rdb_channel(main, second.connection)
         return NO_REPLY
 
-    def _sync_refusal(self, replica: Replica, history: str, offset: int) -> bytes:
+    def _sync_refusal(self, replica: Replica, history: str) -> bytes:
         """Returns an error if this replica cannot be synced now, else b""."""
         replication = self._replication
         if self._primary_side.failover_state != NO_FAILOVER:
@@ -496,11 +496,7 @@ class ReplicaLinks:
         if replica.rdb_parts != RDB_PARTS and not replica.supports_eof:
             return b"ERR Filtered replica requires EOF capability"
         host = self._host
-        return (
-            wrong_primary(host.server.core, replica)
-            or older_data(host, replica, history, offset)
-            or older_release(host, replica)
-        )
+        return wrong_primary(host.server.core, replica) or older_data(host, replica, history)
 
     def _take_role(self, session: Session, history: bytes) -> bytes:
         """Promotes this node for PSYNC FAILOVER from our primary. Returns an error, or b"" on success."""
@@ -659,14 +655,12 @@ def _add_capability(replica: Replica, name: bytes) -> None:
     replica.supports_eof |= name == b"eof"
     replica.supports_psync2 |= name == b"psync2"
     replica.supports_rdb_channel |= name == RDB_CHANNEL_CAPABILITY
-    replica.skips_publish |= name == SKIPS_PUBLISH_CAPABILITY
     if name.startswith(OFFER_CAPABILITY):
         replica.offer = parse_offer(name)
     elif name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
-        replica.lacking = DATA_FEATURES if is_server(replica) else 0
     elif name.startswith(FEATURES_CAPABILITY):
-        replica.lacking = DATA_FEATURES & ~(_integer(name.removeprefix(FEATURES_CAPABILITY)) or 0)
+        replica.features = _integer(name.removeprefix(FEATURES_CAPABILITY)) or 0
     elif name == RDB_CHANNEL_CAPABILITY and replica.rdb_version is None:
         # Starling has identified itself by now, so this is Redis 8.0 or later.
         replica.rdb_version, replica.probe = versions.REDIS_7_4, PROBE_WANTED

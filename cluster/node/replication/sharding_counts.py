@@ -33,7 +33,7 @@ class ShardingCounts:
         is_online = all(replica.is_online for replica in side.replicas)
         if counts != self._sent or (any(counts) and is_online and syncs != self._syncs):
             self._sent, self._syncs, self._next_ms = counts, syncs if is_online else -1, now_ms + INTERVAL_MS
-            # Redis and older releases ignore a capability that they do not know.
+            # Redis ignores a capability that it does not know.
             replication.feed_control([b"REPLCONF", b"capa", SHARDING_COUNTS + b"%d:%d" % counts])
 
     def promoted(self) -> None:

@@ -35,11 +35,11 @@ CLOSE: Final = 5
 ABORT: Final = 6
 PING: Final = 7
 LOGGED_OUT: Final = 8
-"""From the primary: the client has yet to authenticate, until LOGGED_IN. Earlier releases ignore both."""
+"""From the primary: the client has yet to authenticate, until LOGGED_IN."""
 LOGGED_IN: Final = 9
 PAUSE: Final = 10
 """From an owner: CLIENT PAUSE holds a routed request. The entry node echoes it once the client's input has
-ended, which cancels that request. Earlier releases ignore it.
+ended, which cancels that request.
 """
 
 ABORTED: Final = "aborted by the other end"

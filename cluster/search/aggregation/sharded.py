@@ -151,12 +151,8 @@ class ShardPipeline(LocalPipeline):
 
 
 class MergingPipeline(Pipeline):
-    def __init__(
-        self, schema: Schema, request: Request, budget: Budget, rng: Random, after: bytes | None
-    ) -> None:
-        """Release 1.3 knows no batches, and also sends the rows up to the key `after`."""
+    def __init__(self, schema: Schema, request: Request, budget: Budget, rng: Random) -> None:
         super().__init__(schema, request, budget, rng)
-        self._after = after
         self._parts: list[Iterator[Any]] = []
         self._is_cut = False
         self._late_readers = 0
@@ -165,12 +161,12 @@ class MergingPipeline(Pipeline):
         try:
             nearest = None
             for header, *chunks in parts:
-                ((version, size_bytes, total, names, nearest, *more),) = records.read([header])
+                ((version, size_bytes, total, names, nearest, last_key),) = records.read([header])
                 if version != _FORMAT or size_bytes != sum(map(len, chunks)):
                     raise ValueError("the part has another format or size")
                 self._total += int(total)
-                if more and more[0] is not None:  # The other shards' rows beyond this key come again.
-                    self._last_key = more[0] if self._last_key is None else min(self._last_key, more[0])
+                if last_key is not None:  # The other shards' rows beyond this key come again.
+                    self._last_key = last_key if self._last_key is None else min(self._last_key, last_key)
                 self._names.update(names)
                 self._parts.append(records.read(chunks))
             if nearest is not None:
@@ -211,11 +207,10 @@ class MergingPipeline(Pipeline):
             yield record
 
     def _merge_rows(self) -> Rows:
-        for rank, names, values, late in self._records():
-            if self._after is None or rank > self._after:
-                row = dict(zip(names, values, strict=True))
-                row[ID] = late
-                yield row
+        for _, names, values, late in self._records():
+            row = dict(zip(names, values, strict=True))
+            row[ID] = late
+            yield row
             if self._budget.should_yield(1 + len(names)):
                 yield None
 

@@ -95,7 +95,7 @@ def _read(snapshot: Snapshot, rows: list[Row]) -> Rows:
 
 class MergingHybrid(MergingPipeline):
     def __init__(self, schema: Schema, hybrid: Hybrid, budget: Budget, rng: Random) -> None:
-        super().__init__(schema, hybrid.request, budget, rng, None)
+        super().__init__(schema, hybrid.request, budget, rng)
         self._hybrid = hybrid
 
     def _add_stages(self) -> Steps[None]:

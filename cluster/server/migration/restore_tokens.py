@@ -13,7 +13,7 @@ from starling.protocol.slot_records import SlotRecord
 
 TOKEN_OPTION = b"FENCE"
 """The Starling-only RESTORE-ASKING option that carries a restore token, by which the importing node rejects
-late requests from an abandoned MIGRATE. It is sent only to nodes that advertise the SLOT_FAILOVER capability.
+late requests from an abandoned MIGRATE.
 """
 RETURNING = b"returning"
 """The value of RESTORE-ASKING's FENCE option when the importing node moves a key back to the slot's source

@@ -18,7 +18,6 @@ from starling.cluster.spec.options import DIRECTIVES, ServerOptions
 DEFAULT_USER: Final[Key] = Kind.USER, DEFAULT
 REQUIREPASS: Final[Key] = Kind.DIRECTIVE, b"requirepass"
 MEMBER_LOGIN: Final[Key] = Kind.INTERNAL, b"member-login"
-ACL_SAVED_BY: Final[Key] = Kind.INTERNAL, b"acl-saved-by"
 UNSHARED: Final = b""
 """The value of a user or library that is left to each node again."""
 KIND_NAMES: Final[dict[int, str]] = {Kind.DIRECTIVE: "directive", Kind.USER: "user", Kind.LIBRARY: "library"}

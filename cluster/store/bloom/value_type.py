@@ -20,7 +20,6 @@ from starling.cluster.store.bloom.layout import (
     layers_of,
 )
 from starling.cluster.store.bloom.membership import locate
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field, SavedField, as_double
 from starling.protocol.value_types import DeclaredValue, ValueType, declare
@@ -142,7 +141,6 @@ declare(
         # The root is one allocation, which the store frees and moves by itself.
         free=lambda _bloom, _count: iter(()),
         defragment=lambda _bloom, _mover, _position: True,
-        capability=Capability.BLOOM,
         commands=_commands,
         checks_size=True,
     ),

@@ -11,7 +11,6 @@ from starling.cluster.store.json import memory
 from starling.cluster.store.json.cbor import cbor_to_json
 from starling.cluster.store.json.document import Document
 from starling.cluster.store.json.parser import STORED_DEPTH_MAX, parse
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field
 from starling.protocol.value_types import ValueType, declare
@@ -63,6 +62,5 @@ declare(
         size=memory.allocations,
         free=memory.free,
         defragment=memory.defragment,
-        capability=Capability.JSON,
     ),
 )

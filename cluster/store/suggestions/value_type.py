@@ -8,7 +8,6 @@ from math import isnan
 from sys import getsizeof
 
 from starling.cluster.store.suggestions.dictionary import Dictionary, Page, is_storable, name_of, unpacked
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field, SavedField, as_double
 from starling.protocol.value_types import Mover, ValueType, declare
@@ -111,7 +110,6 @@ declare(
         size=_allocations,
         free=_free,
         defragment=_defragment,
-        capability=Capability.SUGGESTIONS,
         commands=_commands,
     ),
 )

@@ -26,7 +26,7 @@ from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.hot_path import IS_COMPILED
-from starling.protocol.gossip.capabilities import DATA_FEATURES
+from starling.protocol.psync import DATA_FEATURES
 from starling.protocol.resp.primitives import encode_command
 
 HISTORY = "a" * 40

@@ -5,7 +5,6 @@ A slot is in one question at a time, and is asked for again only if that shard h
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -20,7 +19,6 @@ from starling.cluster.server.index_definitions import OFFER
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES, NodeCall, NodeCalls
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import ALL_SLOTS, without
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply, Reply
@@ -31,7 +29,6 @@ if TYPE_CHECKING:
     from starling.cluster.search.steps import Steps
 
 _TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
-_NOT_KNOWN: Final = re.compile(rb"^ERR unknown command|^No such scorer| is not supported$")
 _NOT_SERVED: Final = b"CLUSTERDOWN they have no serving owner, or a move is half open. See `starling status`"
 _GRACE_MS: Final = 250
 """Lets a shard report its own timeout, before it counts as silent."""
@@ -149,7 +146,7 @@ class FanOut:
         return coverage
 
     def _sum_statistics(self, parts: list[bytes]) -> Steps[bytes]:
-        """If a node of an older release has answered, each shard keeps to its own."""
+        """A shard that was asked alone before a slot moved has sent none. Each then keeps to its own."""
         total = Statistics(self.budget)
         for encoded in parts:
             if not encoded:
@@ -213,7 +210,7 @@ class FanOut:
             wanted[node_id] = wanted.get(node_id, 0) | 1 << slot
         questions, statistics = {}, self._statistics
         is_alone = len(wanted) == 1 and not coverage.parts
-        if (is_alone and statistics == WANTED) or not all(map(self._shares_statistics, wanted)):
+        if is_alone and statistics == WANTED:
             statistics = b""
         for node_id, slots in wanted.items():
             followed = {slot: epoch for slot, (target_id, epoch) in targets.items() if target_id == node_id}
@@ -221,10 +218,6 @@ class FanOut:
             text = task(node_id) if callable(task) else task
             questions[node_id] = Question(self._known.version, text, slots, followed, skipped, statistics)
         return questions
-
-    def _shares_statistics(self, node_id: str) -> bool:
-        peer = self._core.peers.get(node_id)
-        return peer is not None and peer.supports(Capability.SCORE_STATISTICS)
 
     def _ask(self, questions: dict[str, Question]) -> Calls[list[tuple[str, int, Definitions, Answer]]]:
         """Returns the answers that cover any slots, with those slots and the shard's definitions."""
@@ -240,8 +233,6 @@ class FanOut:
             if items is None:
                 continue
             answer = Answer(*items[: len(Answer._fields)])
-            if answer.error:
-                answer = answer._replace(error=self._attributed(call.node_id, answer.error))
             if answer.error.startswith(_TEMPORARY):
                 self._obstacles[call.node_id] = answer.error
             elif slots := questions[call.node_id].slots ^ decode_slots(answer.declined):
@@ -262,19 +253,12 @@ class FanOut:
         call.reply = ()
         if replies and type(error := replies[0]) is ErrorReply:
             if not error.startswith(_TEMPORARY):
-                raise CommandError(self._attributed(call.node_id, error))
+                raise CommandError(error)
             call.obstacle = error
         if call.obstacle:
             self._obstacles[call.node_id] = call.obstacle
             return None
         return replies[0]
-
-    def _attributed(self, node_id: str, error: bytes) -> bytes:
-        """During an upgrade, a shard can refuse a command or option that this node has."""
-        peer = self._core.peers.get(node_id)
-        if peer is None or not peer.lacks(Capability.SCORE_STATISTICS) or not _NOT_KNOWN.search(error):
-            return error
-        return b"%b (from %b, which runs an older release)" % (error.rstrip(), peer.client_address.encode())
 
     def _pause_ms(self, left: int) -> int:
         """Returns the wait before another round, or raises CommandError if the time is up."""

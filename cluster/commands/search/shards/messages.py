@@ -20,7 +20,7 @@ class Question(NamedTuple):
     skipped: Sequence[bytes]
     """The keys for which those sources have answered."""
     statistics: bytes = b""
-    """WANTED, or the encoded Statistics of all shards. Only for nodes with Capability.SCORE_STATISTICS."""
+    """WANTED, or the encoded Statistics of all shards."""
 
     def encode(self) -> list[bytes]:
         followed = b" ".join([b"%d %d" % each for each in self.followed.items()])

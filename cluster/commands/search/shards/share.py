@@ -52,23 +52,7 @@ def share_of(ctx: Context) -> Share | None:
     if stream is None:
         return None
     note, stream.note = stream.note, ()
-    _require_capable_shards(ctx)
     return Share(ctx, Question.decode(note))
-
-
-def _require_capable_shards(ctx: Context) -> None:
-    """The entry node would pass the definitions on to an older shard, which would skip some of them, and
-    could then offer the rest to the cluster as the newest version.
-    """
-    core = ctx.server.core
-    assert core is not None
-    for node_id, lacking in core.members.lacking.items():
-        peer = core.peers[node_id]
-        is_asked = peer.owned or node_id in core.migrating.values()
-        if is_asked and lacking & ctx.server.search.definitions().capability:
-            raise CommandError(
-                f"ERR Search needs all nodes, and {peer.client_address} runs an older release. Upgrade it"
-            )
 
 
 class Share:

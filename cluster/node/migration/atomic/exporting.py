@@ -26,7 +26,6 @@ from starling.cluster.node.world import Child
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.cluster.session.session import Kind
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
 from starling.protocol.resp.primitives import encode_command
@@ -171,9 +170,6 @@ class ExportJob(Job):
     # The snapshot
 
     def _take_snapshot(self) -> None:
-        needed = self._server.search.definitions().capability
-        if self._core.members.lacking.get(self.task.target_id, 0) & needed & ~Capability.SEARCH:
-            raise CommandRefused("The target's older release cannot keep the search indexes. Upgrade it")
         database = self._server.databases[0]
         slots = list(filter(database.slot_count, slotset.to_slots(self.task.slots)))
         self.task.total_keys = sum(map(database.slot_count, slots))
@@ -229,9 +225,7 @@ class ExportJob(Job):
         self._frames_bytes += frame.size_bytes
 
     def _queue_libraries(self) -> None:
-        # During an upgrade, the target may run a release that does not know this frame.
-        target = self._core.members.get(self.task.target_id)
-        if self._core.management.is_managed and target is not None and not target.lacks(Capability.AUTOPILOT):
+        if self._core.management.is_managed:
             self._queue(Frame(FrameKind.ALL_LIBRARIES))
         for library in self._server.scripting.libraries.by_name.values():
             if library.functions:
@@ -239,11 +233,7 @@ class ExportJob(Job):
 
     def _queue_indexes(self) -> None:
         """Sent first, to index keys as they arrive, and last, because no other shard may be left."""
-        target, encoded = (
-            self._core.members.get(self.task.target_id),
-            self._server.search.definitions().encoded,
-        )
-        if encoded and target is not None and target.supports(Capability.SEARCH):
+        if encoded := self._server.search.definitions().encoded:
             self._queue(Frame(FrameKind.INDEXES, encoded))
 
     def libraries_changed(self) -> None:
@@ -396,8 +386,8 @@ class ExportJob(Job):
         """Returns whether this node's disk may have data that the target's lacks. The target saves before the
         hand-over, because clients would otherwise wait for the save.
         """
-        task, target = self.task, self._core.members.get(self.task.target_id)
-        if target is None or not target.supports(Capability.SAVED_IMPORTS) or self._saves == SAVES_MAX:
+        task = self.task
+        if self._saves == SAVES_MAX:
             return False
         has_written = task.sent_bytes + task.queued_bytes > max(self._save_bytes, self._snapshot_bytes)
         if not self._saves:

@@ -27,7 +27,6 @@ from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
 
 SLICE_NS = 2_000_000
@@ -264,9 +263,7 @@ class ImportJob(Job):
             self._acked, self._acked_ms, self.task.acked_ms = progress, now_ms, self._world.unix_ms()
             counts = b"%d" % applied_bytes, b"%d" % self._replicated_bytes
             flags = [handshake.SAVING] if self._save_id else []
-            source = self._core.members.get(self.task.source_id)
-            if source is not None and source.supports(Capability.SAVED_IMPORTS):  # Older ones take no flags.
-                flags += [handshake.BUFFER, b"%d" % server.replica_side.sync_buffer_limit_bytes]
+            flags += [handshake.BUFFER, b"%d" % server.replica_side.sync_buffer_limit_bytes]
             self._link.send(handshake.ACK, self.task.id.encode(), *counts, *flags)
 
     def _pass_checkpoint(self) -> None:

@@ -66,11 +66,10 @@ class ImportWriter:
     def adopt_indexes(self, encoded: bytes) -> None:
         try:
             offered = Definitions.decode(encoded)
-            reply = adopt(self._server, offered) if is_wanted(self._server, offered) else None
+            if is_wanted(self._server, offered):
+                adopt(self._server, offered)
         except (ValueError, CommandError) as error:
             raise CommandRefused(f"The source sent invalid search indexes: {error}") from None
-        if type(reply) is ErrorReply and offered.indexes:
-            raise CommandRefused(f"The target cannot store the search indexes: {parse_reason(reply)}")
 
     def _propagate(self, data: bytes) -> None:
         try:

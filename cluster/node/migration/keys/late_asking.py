@@ -24,9 +24,6 @@ from starling.protocol.resp.types import ErrorReply
 AskSource = Callable[[Peer, list[bytes], Callable[[str], None]], Callable[[], None]]
 """Sends keys to a source's answer(), and passes the error text to a callback. The result cancels that."""
 
-_UNSUPPORTED = ("ERR syntax error", "ERR Unrecognized REPLCONF option")
-"""The replies of earlier releases. Their redirects are trusted, or clients could not write the moved keys."""
-
 
 @dataclass(slots=True)
 class _Query:
@@ -69,7 +66,7 @@ class LateAsking:
     def _answered(self, session: Session, error: str) -> None:
         query = self._queries[session]
         query.cancel()
-        query.is_redirected = error.startswith(("ASK ", *_UNSUPPORTED))
+        query.is_redirected = error.startswith("ASK ")
         self._engine.retry_soon()
 
     def tick(self) -> None:

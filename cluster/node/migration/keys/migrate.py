@@ -38,7 +38,6 @@ from starling.cluster.session.session import Session
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store import dump
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb import probe, versions
 from starling.protocol.rdb.errors import quote_key
@@ -252,14 +251,10 @@ class Transfer:
             self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
     def _needs_fsync(self) -> bool:
-        """Returns whether our DEL could reach the disk before the target's RESTORE. The target is asked only
-        if it fsyncs imported keys at once, whatever its `appendfsync`.
+        """Returns whether our DEL could reach the disk before the target's RESTORE. Only the other node
+        in a slot's migration is asked, because it fsyncs imported keys at once, whatever its `appendfsync`.
         """
-        core = self._host.server.core
-        if core is None or not self._token_args or self._request.copy or not self._host.options.appendonly:
-            return False
-        target = core.members.get(core.migrating.get(self._slot) or core.importing.get(self._slot, ""))
-        return target is not None and target.supports(Capability.SAVED_IMPORTS)
+        return bool(self._token_args) and not self._request.copy and self._host.options.appendonly
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
         """Encodes the RESTORE command that MIGRATE sends for a key. Returns b"" if the key no longer exists,
@@ -502,13 +497,13 @@ class Transfers:
     def token_args(self, slot: int, request: Migration) -> list[bytes]:
         """Returns the `FENCE <token>` arguments that Starling adds to RESTORE-ASKING, so that the receiving
         node can reject a delayed RESTORE from an abandoned MIGRATE. Returns [] unless the receiver is the
-        other node in the migration of `slot` and supports the option.
+        other node in the migration of `slot`.
         """
         core = self.host.server.core
         if core is None:
             return []
         peer = core.members.get(core.migrating.get(slot) or core.importing.get(slot, ""))
-        if peer is None or not peer.supports(Capability.SLOT_FAILOVER):
+        if peer is None:
             return []
         if request.port not in (peer.port, peer.tls_port) or _are_different(request.host, peer.host):
             return []

@@ -13,7 +13,6 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
 
 CONFIRMATION_WAIT_MS = 2000
@@ -58,14 +57,7 @@ class OpenSlots:
 
     def update(self) -> None:
         """Replicates any changes of MIGRATING and IMPORTING states, before the next request runs."""
-        core = self._core
-        if core.me.is_replica:
-            primary = core.members.my_primary()
-            if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
-                # A primary on an older release does not replicate open slots, so it would never close those
-                # that this replica learned from an earlier primary.
-                self._state.load({})
-        elif self._may_write():
+        if not self._core.me.is_replica and self._may_write():
             self._publish()
         self.check()
 

@@ -42,8 +42,8 @@ class StrayKeys:
         """Called when this replica has become a primary. If it holds keys in a slot that another node owns,
         marks that slot as IMPORTING so that cluster tools can find the keys.
 
-        A replica normally inherits the IMPORTING state from its primary, but older Starling releases do not
-        replicate that state.
+        A replica normally inherits the IMPORTING state from its primary, but the primary may have failed
+        before it replicated that state, or the deletion of such keys.
         """
         core = self._server.core
         if core is not None and self._server.is_sharded:

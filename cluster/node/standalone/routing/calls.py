@@ -14,7 +14,6 @@ from starling.cluster.search.budget import Budget
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.gossip.capabilities import Capability
 
 _IDLE_MS: Final = 10_000
 _LOST_REPLY: Final = [b"-%b\r\n" % LOST]
@@ -71,11 +70,6 @@ class Caller:
         stream = self._streams.get(node_id)
         if stream is not None and not stream.is_closed:
             return stream
-        peer = self._tunnels.core.peers.get(node_id)
-        if peer is not None and peer.lacks(Capability.SEARCH):
-            return b"ERR Search needs all nodes, and %b runs an older release. Upgrade it" % (
-                peer.client_address.encode()
-            )
         by_tls = self._session is not None and self._session.origin.by_tls
         tunnel = self._tunnels.to(node_id, by_tls=by_tls)
         if isinstance(tunnel, bytes):

@@ -24,8 +24,7 @@ from starling.protocol.resp.types import OK, Verbatim
 
 _NO_USER: Final = b"ERR No such user"
 _AMBIGUOUS: Final = (
-    b"-ERR Nodes of an earlier release or without standalone-port can each have a client with this ID. "
-    b"Use CLIENT KILL ADDR\r\n"
+    b"-ERR Nodes without standalone-port can each have a client with this ID. Use CLIENT KILL ADDR\r\n"
 )
 
 

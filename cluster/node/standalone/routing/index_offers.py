@@ -33,8 +33,6 @@ class IndexOffers:
             return
         if not (core.me.owned and core.is_ok) or self._tunnels.server.loading:
             return
-        if any(each & definitions.capability for each in core.members.lacking.values()):
-            return
         states = {
             peer.node_id: (definitions.version, peer.incarnation, peer.config_epoch, peer.owned > 0)
             for peer in core.members.others

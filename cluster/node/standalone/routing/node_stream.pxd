@@ -24,7 +24,7 @@ cdef class Replies:
 cdef class NodeStream:
     cdef public Stream link
     cdef public str node_id
-    cdef public bint is_closed, needs_resume, takes_split_reads
+    cdef public bint is_closed, needs_resume
     cdef public tuple confirmed
     cdef public dict scripts
     cdef bytearray out

@@ -67,7 +67,7 @@ class NodeStream:
     def __init__(self, node_id: str, token: bytes, replies: Replies) -> None:
         self.node_id = node_id
         self.is_closed = self._is_accepted = self._is_cancelled = False
-        self.needs_resume = self.takes_split_reads = True
+        self.needs_resume = True
         self.confirmed: tuple[int, ...] = ()
         """The count of WAIT and the two of WAITAOF since the last write, or nothing before the first."""
         self._token = token
@@ -137,12 +137,9 @@ class NodeStream:
         self._abandoned += 1
         self.needs_resume = True  # The reply may be a refusal.
 
-    def cancel(self, ends_stream: bool) -> None:
-        """Makes the node close the stream if the last request blocks. Release 1.1 needs `ends_stream`."""
-        if ends_stream:
-            self.is_closed = True
-            self.link.end()
-        elif not self._is_cancelled:
+    def cancel(self) -> None:
+        """Makes the node close the stream if the last request blocks."""
+        if not self._is_cancelled:
             self.add_command([CONTROL, routed.CANCEL])
             self.flush()
         self._is_cancelled = True

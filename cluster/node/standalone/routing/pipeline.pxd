@@ -5,7 +5,6 @@ from starling.cluster.node.standalone.routing.request cimport Request
 from starling.protocol.resp.primitives cimport add_bytes, command_bytes
 
 cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
-cdef int _SEVERAL_SLOTS
 
 
 @cython.final

@@ -19,11 +19,9 @@ from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
-from starling.cluster.session.session import SEVERAL_SLOTS, Session
-from starling.protocol.gossip.capabilities import Capability
+from starling.cluster.session.session import Session
 from starling.protocol.resp.primitives import add_bytes, command_bytes
 
-_SEVERAL_SLOTS = SEVERAL_SLOTS
 """A C constant in the compiled build."""
 
 REQUESTS_MAX: Final = 128
@@ -146,9 +144,6 @@ class Pipeline:
             stream = self._open(node_id, request)
             if stream is None:
                 return
-        if request.slot == _SEVERAL_SLOTS and not stream.takes_split_reads:
-            self.replies.give_back(request, b"")
-            return
         if stream.out is None:
             self._unflushed.append(stream)
         if stream.needs_resume:
@@ -167,7 +162,6 @@ class Pipeline:
                 self.replies.fail(request, tunnel)
             return None
         stream = self.streams[node_id] = NodeStream(node_id, self._tunnels.token, self.replies)
-        stream.takes_split_reads = not self._tunnels.core.peers[node_id].lacks(Capability.SPLIT_READS)
         stream.link = tunnel.open(self._link, stream, self._stall_check, by_tls=by_tls)
         return stream
 
@@ -230,8 +224,7 @@ class Pipeline:
         oldest = self._pending[0]
         for request in oldest.parts or (oldest,):
             if request.is_sent:
-                peer = self._tunnels.core.peers.get(request.node_id)
-                self.streams[request.node_id].cancel(peer is None or peer.lacks(Capability.ROUTED_CANCEL))
+                self.streams[request.node_id].cancel()
 
     def cancel_if_paused(self) -> None:
         """Makes paused nodes close their streams. The client's later requests must then not run either."""

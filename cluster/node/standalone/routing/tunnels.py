@@ -12,7 +12,6 @@ from starling.cluster.node.standalone.routing.handshake import EntryEnd
 from starling.cluster.node.standalone.routing.loopback import Loopback
 from starling.cluster.node.standalone.tunnel import PING, Accept, Tunnel
 from starling.cluster.node.world import Link
-from starling.protocol.gossip.capabilities import Capability
 
 NO_OWNER: Final = "-"
 """Stands in for the node id of unassigned slots."""
@@ -62,7 +61,7 @@ class Tunnels:
 
     def is_up(self, node_id: str) -> bool:
         peer = self.core.peers.get(node_id)
-        return peer is not None and not peer.seems_down() and not peer.lacks(Capability.ROUTED_CLIENTS)
+        return peer is not None and not peer.seems_down()
 
     def is_gone(self, node_id: str, slots: int = 0) -> bool:
         """Whether a node cannot be connected to, or no longer has exactly `slots`. The cluster bus takes the
@@ -117,8 +116,6 @@ class Tunnels:
         address = peer.client_address.encode()
         if peer.seems_down():
             return b"MASTERDOWN %b is unreachable and has not been replaced" % address
-        if peer.lacks(Capability.ROUTED_CLIENTS):
-            return b"ERR %b runs a release without standalone-port for sharded clusters. Upgrade it" % address
         if by_tls and not options.tls_cluster:
             return b"ERR A TLS client cannot be routed, because tls-cluster is off"
         # A node without the port has no key yet, and draws one when this attempt arrives.

@@ -3,11 +3,7 @@
 import pytest
 
 from starling.cluster.commands.search import deletion
-from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.search_definitions import Definitions
 from tests.cluster.node.simulated import standalone
-
-VECTOR = "v VECTOR SVS-VAMANA 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
 
 
 def run(local, *lines):
@@ -56,19 +52,3 @@ def test_the_filter_holds_after_ft_alter_and_keeps_its_names(local):
     assert found(local) == [b"a"]
     run(local, "FT.ALTER i SCHEMA ADD m AS n NUMERIC", "HSET c n 1 m 5", "HSET d n 2 m 1")
     assert found(local) == found(local, "@n:[5 5]") == [b"a", b"c"]
-
-
-@pytest.mark.parametrize(
-    ("requests", "needed"),
-    [
-        ("FT.CREATE i PREFIX 2 filter schema STOPWORDS 1.0 nofreqs SCHEMA filter TAG schema TAG", "SEARCH"),
-        ("FT.CREATE i SCHEMA svs-vamana TAG", "SEARCH"),
-        ("FT.CREATE i PREFIX 1 schema NOFREQS SCHEMA t TAG", "INDEX_OPTIONS"),
-        ("FT.CREATE i NOFREQS filter 1 SCHEMA t TAG", "FILTER_AND_VAMANA"),
-        (f"FT.CREATE i SCHEMA {VECTOR}", "FILTER_AND_VAMANA"),
-        (f"FT.CREATE i SCHEMA t TAG; FT.ALTER i SCHEMA ADD {VECTOR.lower()}", "FILTER_AND_VAMANA"),
-    ],
-)
-def test_only_the_options_in_use_need_a_later_release(local, requests, needed):
-    assert run(local, *requests.split(";")) == b"OK"
-    assert Definitions(local.server.search.commands()).capability is Capability[needed]

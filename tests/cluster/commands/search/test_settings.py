@@ -3,7 +3,6 @@
 import pytest
 
 from starling.cluster.commands.search.slices import TIMED_OUT
-from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.commands.search.slow_node import SlowNode, run
 from tests.support.search_shards import Shards
 
@@ -75,7 +74,7 @@ def test_a_client_cannot_pass_its_own_limits(local, setting):
 
 def test_the_settings_of_the_entry_node_hold_on_all_shards():
     shards = Shards()
-    entry, other, older = shards.hosts
+    entry, other, _ = shards.hosts
     run(entry, "FT.CONFIG SET DEFAULT_DIALECT 2", "FT.CONFIG SET MINPREFIX 4")
     for command in ("FT.SEARCH", "FT.AGGREGATE"):
         assert run(entry, f"{command} idx @n>=5 LIMIT 0 0") == [20]
@@ -83,5 +82,3 @@ def test_the_settings_of_the_entry_node_hold_on_all_shards():
         assert run(other, f"{command} idx @n>=5 LIMIT 0 0").startswith(b"Syntax error")
         assert [run(each, f"{command} idx @tag:{{do*}} LIMIT 0 0") for each in (entry, other)] == [[0], [25]]
     assert run(entry, "FT.EXPLAIN idx @n>=5") == b"NUMERIC {5.000000 <= @n <= inf}\n"
-    entry.core.members.lacking[older.node_id] = Capability.FILTER_AND_VAMANA.value
-    assert run(entry, "FT.SEARCH idx @tag:{do*}@n>=5 LIMIT 0 0") == [20]

@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
 from tests.cluster.node.migrating import is_primary
 from tests.cluster.node.migration.moving import TAG, Moving
 from tests.cluster.node.simulated import hold_children, start_all
@@ -145,18 +144,6 @@ def test_only_nodes_with_save_points_save():
     assert moving.target_replica.node.persistence.rdb.saves
     moving.run(3000)
     assert moving.target.node.persistence.rdb.saves == before
-
-
-@pytest.mark.parametrize("who", ["source", "target", "target_replica"])
-def test_a_move_completes_with_a_node_of_an_earlier_release(who):
-    moving = saved(0, 1, **SAVE_POINTS)
-    old_id = id_of(getattr(moving, who))
-    for host in moving.cluster.hosts:
-        host.node.core.peers[old_id].capabilities = ALL_CAPABILITIES & ~Capability.SAVED_IMPORTS
-    moving.move()
-    moving.run(3000)
-    restart(moving)
-    assert served_keys(moving) == KEYS
 
 
 def test_keys_that_arrive_one_by_one_are_saved_soon_with_few_forks():

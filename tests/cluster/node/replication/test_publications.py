@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.pairs import start_replica
@@ -123,23 +122,3 @@ def test_a_message_above_the_output_buffer_limit_disconnects_no_replica():
     cluster.primary.call("PUBLISH", "c", "x" * (3 << 20))
     cluster.run(200)
     assert cluster.primary.node.server.primary_side.replicas == before
-
-
-def test_a_member_of_an_older_release_finds_no_message_in_the_stream(monkeypatch):
-    cluster = Unsharded(cluster_write_acks="0")
-    old = cluster.replica
-    break_link(old)
-    announce(cluster, 1)
-    monkeypatch.setattr("starling.cluster.node.replication.replicas.SKIPS_PUBLISH_CAPABILITY", b"")
-    old.call("CONFIG", "SET", "masterauth", "")
-    cluster.settle()
-    announce(cluster, 2)
-    full_syncs = cluster.primary.node.server.primary_side.full_syncs
-
-    cluster.primary.node.core.peers[old.node.core.me.node_id].capabilities &= ~Capability.STREAMED_PUBLISH
-    break_link(old)
-    announce(cluster, 3)
-    old.call("CONFIG", "SET", "masterauth", "")
-    cluster.settle()
-    assert cluster.primary.node.server.primary_side.full_syncs == full_syncs
-    assert old.node.replication.published_offset == 0

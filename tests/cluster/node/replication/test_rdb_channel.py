@@ -131,7 +131,7 @@ def test_one_connection_is_enough(index, setting):
 def test_an_rdb_channel_needs_its_waiting_replica_which_times_out():
     cluster, (one,) = standalone(1, repl_timeout="2")
     main, second = cluster.client(one.host), cluster.client(one.host)
-    main.call("REPLCONF", "listening-port", "1", "capa", "field-ends", "capa", "rdb-channel-repl")
+    main.call("REPLCONF", "listening-port", "1", "capa", "rdb-channel-repl")
     client_id = main.call("PSYNC", "?", "-1").split()[1].decode()
     for port, named in (("2", client_id), ("1", "999")):
         second.call("REPLCONF", "listening-port", port, "main-ch-client-id", named)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.standalone.clients import Client, unsharded
 from tests.cluster.node.standalone.ports import KINDS, Port
@@ -68,16 +67,6 @@ def test_clients_that_gave_up_on_a_hung_shard_make_room_at_maxclients():
     assert port.cluster.plain().call("PING") == b"ERR max number of clients reached"
     port.cluster.run(1100)
     assert port.cluster.plain().call("PING") == b"PONG"
-
-
-def test_an_owner_of_an_earlier_release_cancels_a_blocked_command_too():
-    port = Port("routed")
-    client = port.connect().send("BLPOP", port.key, 0)
-    port.cluster.run(50)
-    port.entry.core.peers[port.owner.node_id].capabilities &= ~Capability.ROUTED_CANCEL
-    client.half_close()
-    assert port.rest(client) == []
-    assert not port.owner.node.server.waiters
 
 
 def test_a_blocked_command_of_a_client_that_has_gone_is_not_resent():

@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.autopilot.managed import Managed
 from tests.cluster.node.migration.moving import BANDWIDTH, TAG
 
@@ -40,15 +39,3 @@ def test_only_a_target_without_slots_gives_up_its_libraries_for_those_of_the_sou
         "",
         ["current", "deleted", "own"] if has_slots else ["current"],
     )
-
-
-def test_a_target_of_an_earlier_release_is_not_asked_to_give_up_its_libraries():
-    cluster = Managed(spares=1, cluster_write_acks="0")
-    source, target = cluster.hosts[0], cluster.hosts[6]
-    assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
-    load(target, "own", "f")
-    peer = source.node.core.members.get(target.node.core.me.node_id)
-    peer.capabilities &= ~Capability.AUTOPILOT
-    task = source.node.cluster.migrations.start_export(1, peer.node_id)
-    cluster.until(lambda: not task.is_running, 10_000)
-    assert (task.error, libraries(target)) == ("", ["own"])

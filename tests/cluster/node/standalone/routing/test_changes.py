@@ -5,7 +5,6 @@ import os
 import pytest
 
 from starling.cluster.node.standalone.routing.node_stream import LOST
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from tests.cluster.node.simulated import config_set, restart
 from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of, scan
@@ -184,24 +183,6 @@ def test_an_owner_needs_no_port_but_keeps_its_protection():
     admin.call("CONFIG", "SET", "requirepass", "local")
     assert cluster.plain().call("INCR", key).startswith(b"NOPERM")
     assert admin.call("GET", key) == b"1"
-
-
-def test_a_member_of_an_earlier_release_is_named():
-    cluster = Routed()
-    (entry, old, _), keys = cluster.shards, cluster.shard_keys()
-    entry.core.peers[old.node_id].capabilities &= ~Capability.ROUTED_CLIENTS
-    count, *errors, value = ask(
-        cluster.plain(), f"INCR {keys[2]}", f"GET {keys[1]}", "FLUSHALL", f"GET {keys[2]}"
-    )
-    assert all(each.startswith(b"ERR %b:7000 runs a release" % old.host.encode()) for each in errors)
-    assert (count, value) == (1, b"1")
-
-
-def test_client_kill_user_names_a_member_of_an_earlier_release():
-    cluster = Routed()
-    entry, old, _ = cluster.shards
-    entry.core.peers[old.node_id].capabilities &= ~Capability.ROUTED_CLIENTS
-    assert b"Upgrade it" in cluster.plain().call("CLIENT", "KILL", "USER", "default")
 
 
 def end_input(cluster, client):

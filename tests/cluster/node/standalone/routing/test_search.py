@@ -7,7 +7,6 @@ from starling.cluster.commands.search.shards.fan_out import Coverage
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.search.catalog import Catalog
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
-from starling.protocol.gossip.capabilities import Capability
 from starling.tools.lib.client.connection import ServerError
 from starling.tools.lib.nodes.retry import is_transient
 from starling.tools.sim.nodes.cluster import PORT
@@ -252,28 +251,6 @@ def test_an_index_can_be_retired_by_an_alias_when_memory_is_full():
     for request in ("FT.ALIASADD live idx", "FT.ALIASUPDATE live next", "FT.DROPINDEX idx"):
         assert entry.call(*request.split()) == b"OK"
     shards.check(index="live")
-
-
-def test_a_member_without_index_options_is_never_sent_an_index_that_has_them():
-    shards, lean = Shards(), ("NOFREQS", "SCHEMA", "t", "TEXT")
-    first = shards.hosts[0]
-    assert first.call("FT.CREATE", "lean", *lean) == b"OK"
-    old = shards.add_host()
-    old.core.me.capabilities &= ~Capability.INDEX_OPTIONS
-    old.call("CLUSTER", "MEET", first.host, str(PORT))
-    shards.until(
-        lambda: shards.agree() and all(each.core.members.lacking for each in shards.hosts[:3]), 10_000
-    )
-    assert is_error(first.call("FT.CREATE", "more", *lean), b"ERR INDEX_OPTIONS writes are refused")
-    assert b"cluster_older_release_ids" not in first.call("CLUSTER", "INFO")
-    assert first.call("FT.ALIASADD", "live", "idx") == b"OK"
-    old.call("CLUSTER", "MIGRATION", "IMPORT", "0", "4000")
-    shards.run(1000)
-    assert not old.core.me.owned and b"lean" not in names(old)
-    shards.check()
-    for _ in shards.move_by_key(TAGGED_SLOT, first, old):
-        pass
-    assert b"runs an older release" in old.call(*QUERY) and b"lean" not in names(old)
 
 
 def test_a_query_does_not_list_a_large_slot_that_is_moving(monkeypatch):

@@ -174,22 +174,12 @@ def _small_batches(monkeypatch):
 
 
 @pytest.mark.usefixtures("_small_batches")
-@pytest.mark.parametrize("has_older_shard", [False, True])
-def test_a_cursor_streams_from_the_shards_while_a_slot_moves(monkeypatch, has_older_shard):
-    shards, part = Shards(4), batches.Aggregation.part
-    older = shards.hosts[2].node.server.random if has_older_shard else None
-    monkeypatch.setattr(
-        batches.Aggregation,
-        "part",
-        lambda self, task, each: part(self, task * (self._rng is not older), each),
-    )
+def test_a_cursor_streams_from_the_shards_while_a_slot_moves():
+    shards = Shards(4)
     (_, *rows), cursor = shards.hosts[3].call(*CURSOR)
     moves = shards.move_by_key(TAGGED_SLOT, *shards.hosts[:2])
     while cursor:
-        assert (
-            len(shards.hosts[3].node.server.queries.cursors.open[cursor].result.rows)
-            < 10 + 15 * has_older_shard
-        )
+        assert len(shards.hosts[3].node.server.queries.cursors.open[cursor].result.rows) < 10
         if len(rows) > 16:
             next(moves, None)
         (_, *page), cursor = shards.hosts[len(rows) % 4].call("FT.CURSOR", "READ", "idx", str(cursor))
@@ -224,24 +214,6 @@ def test_the_next_batch_of_a_cursor_waits_for_acks(in_transaction):
     cluster.until(lambda: not held.is_busy, 1000)
     row = primary.call("FT.CURSOR", "READ", "idx", str(cursor))[0][1]
     assert row[1] == (b"doc:2" if in_transaction else b"doc:11")
-
-
-@pytest.mark.usefixtures("_small_batches")
-def test_an_older_shard_that_fails_at_an_earlier_row_fails_the_read(monkeypatch):
-    shards, part = Shards(), batches.Aggregation.part
-    older = shards.hosts[0].node.server.random
-    monkeypatch.setattr(
-        batches.Aggregation,
-        "part",
-        lambda self, task, each: part(self, task * (self._rng is not older), each),
-    )
-    request = "FT.AGGREGATE", "idx", "*", "APPLY", "@n+1", "AS", "m", "WITHCURSOR", "COUNT", "1"
-    read = "FT.CURSOR", "READ", "idx", str(shards.hosts[1].call(*request)[1])
-    first = next(key for key in shards.keys if shards.hosts[0].call("EXISTS", key) == 1)
-    for _ in range(shards.keys.index(first) + 1):
-        shards.hosts[1].call(*read)
-    shards.ask("HDEL", first, "n")
-    assert is_error(shards.hosts[1].call(*read, "COUNT", "30"), b"n: has no value")
 
 
 @pytest.mark.usefixtures("_small_batches")

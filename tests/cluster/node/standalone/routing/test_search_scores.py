@@ -10,7 +10,6 @@ from starling.cluster.search.collecting import results
 from starling.cluster.search.query.options import SCORERS
 from starling.cluster.search.ranking.statistics import WANTED
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.gossip.capabilities import Capability
 from tests.support.search_requests import SearchQueries, SearchWrites, definitions
 from tests.support.search_shards import TAGGED_SLOT, Both, Shards
 
@@ -74,19 +73,6 @@ def test_only_text_scores_take_another_round(asked):
             asked.clear()
             assert type(call(f"FT.{name}", "i", *args)) is list
             assert len(asked) == 3 * rounds, args
-
-
-def test_a_shard_of_an_older_release_is_asked_as_before(asked):
-    shards = with_texts(Random(0), 10).shards
-    entry, old = shards.hosts[:2]
-    expected = entry.call("FT.SEARCH", "i", "tea", "LIMIT", "0", "0")
-    entry.core.peers[old.node_id].capabilities &= ~Capability.SCORE_STATISTICS
-    asked.clear()
-    assert entry.call("FT.SEARCH", "i", "tea")[:1] == expected
-    assert [each.statistics for each in asked] == [b""] * 3
-    entry.core.peers[entry.node_id].capabilities &= ~Capability.SCORE_STATISTICS
-    entry.core.peers[shards.hosts[2].node_id].capabilities &= ~Capability.SCORE_STATISTICS
-    assert entry.call("FT.SEARCH", "i", "tea", "EXPLAINSCORE").endswith(b"which runs an older release)")
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from tests.cluster.node.simulated import config_set, info_fields
 from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of
@@ -33,15 +32,6 @@ def test_each_shard_gets_one_request(pause):
     assert [client.call(name, *keys, "none", keys[0]) for name in ("EXISTS", "TOUCH")] == [10, 10]
     assert mget_calls(cluster) == [1, 1, 1]
     assert cluster.shards[0].call("MGET", *keys[::3]).startswith(b"CROSSSLOT")
-
-
-def test_a_member_of_an_earlier_release_gets_one_request_per_slot():
-    cluster = Routed()
-    entry, old, _ = cluster.shards
-    entry.core.peers[old.node_id].capabilities &= ~Capability.SPLIT_READS
-    client, keys = filled(cluster)
-    assert client.pipeline(["MGET", *keys], ["DEL", *keys]) == [keys, 9]
-    assert mget_calls(cluster) == [1, 3, 1]
 
 
 def test_a_refused_read_stays_between_the_writes_around_it():
