@@ -12,8 +12,9 @@ from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import Address, Effect, Send
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Message
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.nodes import SimNode
 
 
 class RecordedCluster(CoreCluster):

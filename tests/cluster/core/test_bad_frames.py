@@ -18,7 +18,7 @@ from starling.cluster.core.admin_commands import AddSlots, DelSlots, FailoverCom
 from starling.cluster.core.effects import Address
 from starling.protocol.gossip.codec import MalformedFrame, decode, encode
 from starling.protocol.gossip.messages import Meet
-from starling.tools.sim.cores.cluster import SimNode
+from starling.tools.sim.cores.nodes import SimNode
 from tests.cluster.core.recorded import formed
 from tests.protocol.gossip.checksums import with_checksum
 from tests.protocol.gossip.strategies import messages

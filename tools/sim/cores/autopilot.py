@@ -8,7 +8,6 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import AdminCommand, CommandRefused
 from starling.cluster.core.data.autopilot_io import (
@@ -25,17 +24,16 @@ from starling.cluster.core.server_reports import DataSetAside, SeedResolved
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import Change, Step
 from starling.protocol.gossip.usage import Metric
-
-if TYPE_CHECKING:
-    from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.migrations import MigrationServers
+from starling.tools.sim.cores.nodes import CoreNodes, SimNode
 
 _PAUSED_POLL_MS = 50
 _ANSWER_MS = 10_000
 
 
 class AutopilotServers:
-    def __init__(self, cluster: CoreCluster) -> None:
-        self._cluster = cluster
+    def __init__(self, cluster: CoreNodes, migrations: MigrationServers) -> None:
+        self._cluster, self._migrations = cluster, migrations
         self._request_ids = count(1)
         self._answers: dict[int, str] = {}
         self._moves: dict[SimNode, tuple[int, str]] = {}
@@ -104,6 +102,6 @@ class AutopilotServers:
             if target is None or not self._cluster.are_linked(source, target) or size <= 0:
                 raise CommandRefused("the migration cannot start")
             slots = slotset.from_slots(owned[-size:])
-            self._moves[source] = step.number, self._cluster.migrations.start(source, target, slots)
+            self._moves[source] = step.number, self._migrations.start(source, target, slots)
         except CommandRefused as refusal:
             self._answer(source, MoveEnded(step.number, str(refusal)))

@@ -14,7 +14,6 @@ import copy
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
 from functools import partial
 
 from starling.cluster.core.admin_commands import AddSlots, AdminCommand, Meet, Replicate, SetConfigEpoch
@@ -44,9 +43,8 @@ from starling.tools.sim.cores import formed
 from starling.tools.sim.cores.autopilot import AutopilotServers
 from starling.tools.sim.cores.migrations import MigrationServers
 from starling.tools.sim.cores.network import LinkConditions
-from starling.tools.sim.cores.simulation import BusSimulation
+from starling.tools.sim.cores.nodes import CoreNodes, SimNode
 
-START_MS = 1_000_000
 KEEP_DISKS_MAX = 100
 TICKS_AT_ONCE_MAX = 1000
 SOCKET_BYTES = 212_992
@@ -55,72 +53,7 @@ Linux's default receive buffer size for UDP sockets.
 """
 
 
-@dataclass(eq=False, slots=True)
-class SimNode:
-    """One simulated node.
-
-    `disk` is the content of its nodes.conf, and `durable` the version that survives a power cut. `held` has
-    the messages that arrived while it was paused or waiting for fsync. `clock_rate` is the speed of its
-    clock, and `fsync_us` the duration of an fsync.
-    """
-
-    name: str
-    number: int
-    core: Core
-    address: Address
-    disk: str | None = None
-    durable: str | None = None
-    alive: bool = True
-    paused: bool = False
-    held: list[tuple[Address, Message]] = field(default_factory=list)
-    held_bytes: int = 0
-    timer_us: int = 0
-    ticked_us: int = 0
-    ticks_at_once: int = 0
-    clock_rate: float = 1.0
-    clock_us: int = START_MS * 1000
-    clock_set_us: int = START_MS * 1000
-    fsync_us: int = 0
-    busy_until_us: int = 0
-    offset: int = 0
-    link_down_since_ms: int = 0
-    links_seen: int = -1
-    view_hash: int = 0
-    runs: int = 0
-
-    @property
-    def is_running(self) -> bool:
-        return self.alive and not self.paused
-
-    @property
-    def owners(self) -> tuple[tuple[str, int], ...]:
-        """The id and the slots of each primary, in this node's view."""
-        return tuple((peer.node_id, peer.owned) for peer in self.core.members.primaries)
-
-    def now_ms(self, now_us: int) -> int:
-        """Converts simulation time to the time on this node's clock."""
-        if self.clock_rate == 1.0:
-            return (self.clock_us + now_us - self.clock_set_us) // 1000
-        return int(self.clock_us + (now_us - self.clock_set_us) * self.clock_rate) // 1000
-
-    def when_us(self, clock_ms: int, now_us: int) -> int:
-        """Returns the simulation time at which this node's clock reaches `clock_ms`, but at least
-        `now_us`.
-        """
-        ahead_us = clock_ms * 1000 - self.clock_us
-        when_us = self.clock_set_us + ahead_us
-        if self.clock_rate != 1.0:
-            when_us = self.clock_set_us + int(ahead_us / self.clock_rate) + 1
-        return max(when_us, now_us)
-
-    def drift(self, rate: float, now_us: int) -> None:
-        """Changes the speed of this node's clock from now on."""
-        self.clock_us = int(self.clock_us + (now_us - self.clock_set_us) * self.clock_rate)
-        self.clock_set_us = now_us
-        self.clock_rate = rate
-
-
-class CoreCluster(BusSimulation):
+class CoreCluster(CoreNodes):
     """A simulated cluster whose nodes (n1, n2, ...) run only the gossip and failover state machine, without
     keys.
 
@@ -134,11 +67,9 @@ class CoreCluster(BusSimulation):
     ) -> None:
         self.seed = seed
         # Changing this prefix would change every run, including the expected output of the scenarios.
-        super().__init__(random.Random(f"flock {seed}"), conditions or LinkConditions(), START_MS * 1000)
+        super().__init__(random.Random(f"flock {seed}"), conditions or LinkConditions())
         self.settings = settings or Settings(node_timeout_ms=1000)
-        self.nodes: dict[str, SimNode] = {}
         self.by_address: dict[Address, SimNode] = {}
-        self.by_id: dict[str, SimNode] = {}
         self.views: Counter[int] = Counter()
         self.trace: list[str] | None = None
         self.keeps_disks = True
@@ -148,7 +79,7 @@ class CoreCluster(BusSimulation):
         self.on_send: Callable[[SimNode, Send], None] | None = None
         self.on_deliver: Callable[[SimNode, Deliver], None] | None = None
         self.migrations = MigrationServers(self)
-        self.autopilot = AutopilotServers(self)
+        self.autopilot = AutopilotServers(self, self.migrations)
         self._links = 0
 
     # Creating nodes
@@ -271,21 +202,6 @@ class CoreCluster(BusSimulation):
             return "?"
         return node.name if self.nodes[node.name].core.me.node_id == node_id else f"{node.name}'"
 
-    def node_with_id(self, node_id: str | None) -> SimNode | None:
-        """Returns the node that has this id now, whether it runs or not."""
-        known = self.by_id.get(node_id or "")
-        node = self.nodes[known.name] if known is not None else None
-        return node if node is not None and node.core.me.node_id == node_id else None
-
-    def are_linked(self, one: SimNode, other: SimNode) -> bool:
-        """Returns whether both nodes run and can reach each other."""
-        network, now_us = self.network, self.now_us
-        is_cut = network.is_cut(one.name, other.name, now_us) or network.is_cut(other.name, one.name, now_us)
-        return one.is_running and other.is_running and not is_cut
-
-    def running(self) -> list[SimNode]:
-        return [node for node in self.nodes.values() if node.is_running]
-
     def servers(self, slot: int) -> list[str]:
         """Returns the names of the running nodes that would serve this slot."""
         return [node.name for node in self.running() if node.core.serving[slot]]
@@ -300,9 +216,6 @@ class CoreCluster(BusSimulation):
     # Admin commands and faults
 
     def run_admin(self, name: str, command: AdminCommand) -> str:
-        """Runs an admin command such as CLUSTER MEET on a node and returns the reply. Raises CommandRefused
-        on an error.
-        """
         node = self.nodes[name]
         try:
             return node.core.execute(node.now_ms(self.now_us), command)

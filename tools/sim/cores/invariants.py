@@ -18,7 +18,8 @@ from starling.cluster.core.data.migration_records import Phase, slots_of
 from starling.cluster.core.effects import Address, Send
 from starling.protocol.gossip.messages import CrashConfirmed, Vote
 from starling.protocol.gossip.slotset import ALL_SLOTS, to_ranges, without
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
+from starling.tools.sim.cores.nodes import SimNode
 
 
 class InvariantBroken(Exception):

@@ -9,8 +9,9 @@ from statistics import fmean
 from starling.cluster.core.effects import Send
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.codec import encoded_bytes
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.measure import IDLE_MS, WARM_UP_MS, Arrivals, Case, Outcome, outcome_of
+from starling.tools.sim.cores.nodes import SimNode
 
 SEEDS = ("n1", "n2", "n3")
 START_SPREAD_MS = 1000

@@ -13,8 +13,9 @@ from functools import partial
 from starling.cluster.core.core import Settings
 from starling.cluster.core.effects import Send
 from starling.protocol.gossip.messages import Rumors
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.nodes import SimNode
 from starling.tools.sim.cores.simulation import BusSimulation
 
 WARM_UP_MS = 2500

@@ -7,7 +7,6 @@ keys, it tracks for each node which slots it has no complete and current copy of
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_commands import (
@@ -22,9 +21,7 @@ from starling.cluster.core.data.migration_commands import (
 from starling.cluster.core.data.migration_records import RECORDED, UNRECORDED, Phase, SlotMigration
 from starling.cluster.core.server_reports import MarksChanged, MarksLoaded
 from starling.protocol.gossip.slotset import without
-
-if TYPE_CHECKING:
-    from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.nodes import CoreNodes, SimNode
 
 STEP_MS = 2
 """The time that one step takes, such as the copy or a round trip to the replicas."""
@@ -47,7 +44,7 @@ class Data:
 class MigrationServers:
     """Drives the atomic migrations of a simulated cluster. It is idle until start() is called."""
 
-    def __init__(self, cluster: CoreCluster) -> None:
+    def __init__(self, cluster: CoreNodes) -> None:
         self._cluster = cluster
         self.data: dict[str, Data] = {}
         """Each node's data, by node id."""

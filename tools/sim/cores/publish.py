@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from starling.cluster.core.admin_commands import Publish
 from starling.cluster.core.effects import Deliver
-from starling.tools.sim.cores.cluster import SimNode
 from starling.tools.sim.cores.measure import Case, Outcome, outcome_of
+from starling.tools.sim.cores.nodes import SimNode
 
 MESSAGES = 50
 EVERY_MS = 10

@@ -93,9 +93,10 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape
 from starling.tools.sim.cores import script_args as parse
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.managed import is_stable
 from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.nodes import SimNode
 from starling.tools.sim.cores.script_args import NodeName, ScriptError
 
 _FORMED_MAX = 200

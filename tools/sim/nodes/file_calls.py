@@ -10,13 +10,9 @@ import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from starling.tools.sim.nodes.filesystem import File, Folder, Links, os_error
-
-if TYPE_CHECKING:
-    from starling.tools.sim.nodes.disk import SimDisk
-    from starling.tools.sim.nodes.world import SimWorld
+from starling.tools.sim.nodes.scheduler import Scheduler
 
 _BLOCK_BYTES = 4096
 
@@ -31,10 +27,10 @@ class _OpenFile:
 class SimFileCalls:
     """Implements `cluster.node.os.file_calls.FileCalls` on a simulated disk, which has no permissions."""
 
-    def __init__(self, world: SimWorld, disk: SimDisk) -> None:
-        self._world = world
-        self._disk = disk
-        self._tree = disk.contents
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
+        self._disk = scheduler.disk
+        self._tree = scheduler.disk.contents
         self._open: dict[int, _OpenFile] = {}
         self._numbers = itertools.count(3)
 
@@ -54,14 +50,14 @@ class SimFileCalls:
         self._tree.link(links)
         for (_, name), inode in links.items():
             if isinstance(inode, File) and (data := inode.data):
-                self._world.simulation.note(
-                    self._world.host, f"file {name} {len(data)} {zlib.crc32(data):08x}"
+                self._scheduler.simulation.note(
+                    self._scheduler.host, f"file {name} {len(data)} {zlib.crc32(data):08x}"
                 )
         self._disk.count_change()
 
     def open(self, name: str, flags: int, _mode: int = 0o666, /) -> int:
         if flags & os.O_WRONLY:
-            self._world.use_disk("change")
+            self._scheduler.use_disk("change")
         if flags & os.O_CREAT and self._tree.find(name) is None:
             self._link({self._tree.entry(name): File()})
         elif flags & os.O_EXCL:
@@ -86,7 +82,7 @@ class SimFileCalls:
         opened, file = self._open[descriptor], self._file(descriptor)
         end = opened.offset + len(data)
         allocated_bytes = -(-len(file.data) // _BLOCK_BYTES) * _BLOCK_BYTES
-        self._world.use_disk("allocate" if opened.appends or end > allocated_bytes else "change")
+        self._scheduler.use_disk("allocate" if opened.appends or end > allocated_bytes else "change")
         if opened.appends or opened.offset == len(file.data):
             file.append(bytes(data))
         else:
@@ -96,7 +92,7 @@ class SimFileCalls:
         return len(data)
 
     def ftruncate(self, descriptor: int, size_bytes: int) -> None:
-        self._world.use_disk("change")
+        self._scheduler.use_disk("change")
         file = self._file(descriptor)
         file.overwrite(file.data[:size_bytes].ljust(size_bytes, b"\0"))
         self._disk.count_change()
@@ -113,7 +109,7 @@ class SimFileCalls:
 
     def fsync(self, descriptor: int) -> None:
         end = self.begin_sync(descriptor)
-        self._world.use_disk("sync")
+        self._scheduler.use_disk("sync")
         end()
         self._disk.count_change()
 
@@ -127,7 +123,7 @@ class SimFileCalls:
         return os.stat_result((mode | 0o644, 0, 0, links, 0, 0, size, 0, 0, 0), times)
 
     def rename(self, old: str, new: str) -> None:
-        self._world.use_disk("change")
+        self._scheduler.use_disk("change")
         inode, replaced = self._find(old), self._tree.find(new)
         if isinstance(replaced, Folder) and replaced.entries:
             raise os_error(errno.ENOTEMPTY, new)
@@ -136,7 +132,7 @@ class SimFileCalls:
 
     def swap(self, one: str, other: str) -> bool:
         try:
-            self._world.use_disk("change")
+            self._scheduler.use_disk("change")
             links: Links = {
                 self._tree.entry(one): self._find(other),
                 self._tree.entry(other): self._find(one),
@@ -148,13 +144,13 @@ class SimFileCalls:
 
     def unlink(self, name: str) -> None:
         if self._tree.find(name) is not None:
-            self._world.use_disk("change")
+            self._scheduler.use_disk("change")
         if isinstance(self._find(name), Folder):
             raise os_error(errno.EISDIR, name)
         self._link({self._tree.entry(name): None})
 
     def mkdir(self, name: str) -> None:
-        self._world.use_disk("change")
+        self._scheduler.use_disk("change")
         if self._tree.find(name) is not None:
             raise os_error(errno.EEXIST, name)
         self._link({self._tree.entry(name): Folder()})
@@ -179,10 +175,10 @@ class SimFileCalls:
         return 0 if self._disk.fault == "full" else None
 
     def getpid(self) -> int:
-        return self._world.pid
+        return self._scheduler.pid
 
     def is_main_thread(self) -> bool:
-        return self._world.is_main_thread()
+        return self._scheduler.is_main_thread()
 
     def start_thread(self, work: Callable[[], None]) -> None:
-        self._world.in_background(work, lambda _error: None)
+        self._scheduler.in_background(work, lambda _error: None)

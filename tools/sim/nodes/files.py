@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.runtime.errors import error_text
 from starling.tools.sim.nodes.file_calls import SimFileCalls
-
-if TYPE_CHECKING:
-    from starling.tools.sim.nodes.world import SimWorld
+from starling.tools.sim.nodes.scheduler import Scheduler
 
 
 def _fallible(method: Callable[..., object], name: str = "") -> Any:
     """Wraps a method so that it first raises any error that is injected into the call of that name."""
 
     def checked(files: SimFiles | SimAppendFile, *args: object, **options: object) -> object:
-        files._world.errors.check(name or f"files.{method.__name__}")
+        files._scheduler.errors.check(name or f"files.{method.__name__}")
         return method(files, *args, **options)
 
     return checked
@@ -38,18 +36,18 @@ class SimFiles(OsFiles):
     enter = _fallible(OsFiles.enter)
     lock = _fallible(OsFiles.lock)
 
-    def __init__(self, world: SimWorld) -> None:
-        super().__init__(SimFileCalls(world, world.disk))
-        self._world = world
+    def __init__(self, scheduler: Scheduler) -> None:
+        super().__init__(SimFileCalls(scheduler))
+        self._scheduler = scheduler
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
-        self._world.errors.check("files.read_parts")
+        self._scheduler.errors.check("files.read_parts")
         for part in super().read_parts(name, part_bytes):
             yield part
-            self._world.errors.check("files.read_parts")
+            self._scheduler.errors.check("files.read_parts")
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        self._world.errors.check("files.write_atomically" if durable else "files.replace")
+        self._scheduler.errors.check("files.write_atomically" if durable else "files.replace")
         super().replace(name, data, durable=durable)
 
 
@@ -57,27 +55,27 @@ class SimAppendFile(OsAppendFile):
     write = _fallible(OsAppendFile.write, "file.write")
     sync = _fallible(OsAppendFile.sync, "file.sync")
 
-    def __init__(self, world: SimWorld, name: str, *, durable: bool) -> None:
-        world.errors.check("open_append")
-        super().__init__(world.files, world.in_background, name, durable=durable)
-        self._world = world
+    def __init__(self, scheduler: Scheduler, files: SimFiles, name: str, *, durable: bool) -> None:
+        scheduler.errors.check("open_append")
+        super().__init__(files, scheduler.in_background, name, durable=durable)
+        self._scheduler, self._files = scheduler, files
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
         """Uses events instead of a thread. Most runs end during such an fsync, and a suspended greenlet would
         keep the whole simulation from being freed.
         """
-        world, calls, size_bytes = self._world, self._world.files.calls, self.size_bytes
+        scheduler, calls, size_bytes = self._scheduler, self._files.calls, self.size_bytes
         make_durable = calls.begin_sync(self._descriptor)
 
         def end() -> None:
-            error = world.disk.fault_error("sync")
-            failure = error_text(error) if error else world.errors.reason("file.sync_soon")
+            error = scheduler.disk.fault_error("sync")
+            failure = error_text(error) if error else scheduler.errors.reason("file.sync_soon")
             if not failure:
                 make_durable()
-                world.disk.count_change()
+                scheduler.disk.count_change()
                 calls.set_synced_size(self._descriptor, size_bytes)
             self._end_sync()
-            world.run(lambda: done(failure))
+            scheduler.run(lambda: done(failure))
 
         self._syncs += 1
-        world.after_sync(end)
+        scheduler.after_sync(end)

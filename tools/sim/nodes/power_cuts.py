@@ -17,7 +17,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from starling.tools.sim.nodes.network import SimEndpoint
-from starling.tools.sim.nodes.world import ProcessEnded
+from starling.tools.sim.nodes.scheduler import ProcessEnded
 
 POLICIES = ("always", "everysec")
 LOSS_MS_MAX = 2000

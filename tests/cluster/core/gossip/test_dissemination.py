@@ -33,7 +33,7 @@ from starling.protocol.gossip.messages import (
     Rumors,
     fact_key,
 )
-from starling.tools.sim.cores.cluster import SimNode
+from starling.tools.sim.cores.nodes import SimNode
 from tests.cluster.core.recorded import RecordedCluster, formed, loaded
 from tests.cluster.core.single_core import (
     add_member,

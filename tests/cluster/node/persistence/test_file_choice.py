@@ -7,7 +7,7 @@ from itertools import count
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from starling.tools.sim.nodes.world import ProcessEnded
+from starling.tools.sim.nodes.scheduler import ProcessEnded
 from tests.cluster.node.simulated import info_fields, restart, synced_pair
 from tests.cluster.node.single import SingleNode
 

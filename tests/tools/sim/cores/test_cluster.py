@@ -4,8 +4,9 @@ import pytest
 
 from starling.cluster.core.effects import Send
 from starling.protocol.gossip.codec import encode
-from starling.tools.sim.cores.cluster import SOCKET_BYTES, CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import SOCKET_BYTES, CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.nodes import SimNode
 
 
 def loaded(seed: int = 1, count: int = 9, loss: float = 0.0) -> CoreCluster:

@@ -5,7 +5,8 @@ import random
 import pytest
 
 from starling.tools.sim.nodes.disk import SimDisk
-from starling.tools.sim.nodes.world import ProcessEnded, SimWorld
+from starling.tools.sim.nodes.scheduler import ProcessEnded
+from starling.tools.sim.nodes.world import SimWorld
 from tests.tools.sim.nodes.hosts import Pair, new_world
 
 
