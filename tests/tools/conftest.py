@@ -31,3 +31,21 @@ def starling(capsys):
 @pytest.fixture
 def fake():
     return three_primaries()
+
+
+@pytest.fixture
+def count_setslots(monkeypatch):
+    """Returns a function that starts a list with the number of SETSLOTs in a client class's pipelines."""
+
+    def start(client_class):
+        sizes, pipeline = [], client_class.pipeline
+
+        def counting(client, requests, **options):
+            if size := sum("SETSLOT" in each for each in requests):
+                sizes.append(size)
+            return pipeline(client, requests, **options)
+
+        monkeypatch.setattr(client_class, "pipeline", counting)
+        return sizes
+
+    return start

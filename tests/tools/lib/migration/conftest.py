@@ -15,21 +15,3 @@ def no_pauses(monkeypatch):
     """Makes slot migrations and repairs retry without sleeping, since the fake cluster recovers instantly."""
     monkeypatch.setattr(waiting, "_POLL_S", 0)
     monkeypatch.setattr(waiting, "_SLEEP_FACTOR", 0)
-
-
-@pytest.fixture
-def count_setslots(monkeypatch):
-    """Returns a function that starts a list with the number of SETSLOTs in a client class's pipelines."""
-
-    def start(client_class):
-        sizes, pipeline = [], client_class.pipeline
-
-        def counting(client, requests, **options):
-            if size := sum("SETSLOT" in each for each in requests):
-                sizes.append(size)
-            return pipeline(client, requests, **options)
-
-        monkeypatch.setattr(client_class, "pipeline", counting)
-        return sizes
-
-    return start
