@@ -15,7 +15,8 @@ FROM python:3.12-slim
 # Existing volumes belong to user 999, so the number must not change.
 RUN --mount=type=bind,from=build,source=/wheels,target=/wheels \
     pip install --no-cache-dir --no-index --find-links /wheels 'starling-kv[s3]' \
-    && python -c 'import starling.cluster.node.process, starling.tools.command_line.application as cli; cli.application()' \
+    && python -c 'import starling.cluster.node.process' \
+    && python -c 'from starling.tools.command_line.application import application; application()' \
     && groupadd --system --gid 999 starling \
     && useradd --system --uid 999 --gid 999 --home-dir /data starling \
     && install -d -o starling -g starling /data

@@ -10,7 +10,7 @@ import pytest
 
 from starling.testing import Cluster
 from starling.tools.importing import copying, driver, options, question, writer
-from starling.tools.lib.bulk.indexes import builds as index_builds
+from starling.tools.lib.bulk.indexes import builds
 from starling.tools.lib.client import waiting
 from starling.tools.lib.client.connection import info
 from tests.support.server_process import REDIS_7_0, STARLING
@@ -220,7 +220,7 @@ def test_the_switch_waits_for_the_replicas_that_writes_need(flags, old, new, run
 
 def test_a_replica_that_missed_the_first_wait_for_builds_is_waited_for(run, monkeypatch):
     answers = [{}, {("replica", 1): 50}, {}]
-    monkeypatch.setattr(index_builds, "running_builds", lambda _: answers.pop(0))
+    monkeypatch.setattr(builds, "running_builds", lambda _: answers.pop(0))
     run()
     assert not answers
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pytest
 
-from starling.tools.command_line import application as subcommands
+from starling.tools.command_line import application
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -28,8 +28,8 @@ def starling(capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
     ) -> Result:
         codes: list[int] = []
         args = shlex.split(line)
-        root = subcommands.load(args)  # A module imported within the process would start on real time.
-        SimProcess(cluster, "10.0.9.1", lambda _: codes.append(subcommands.run(args, root)))
+        root = application.load(args)  # A module imported within the process would start on real time.
+        SimProcess(cluster, "10.0.9.1", lambda _: codes.append(application.run(args, root)))
         meanwhile()
         cluster.until(lambda: bool(codes), 300_000)
         result = Result(codes[0], *capsys.readouterr())

@@ -12,9 +12,8 @@ import pytest
 from starling.protocol.search_definitions import Definitions, Stamp
 from starling.testing import Cluster
 from starling.tools.importing import one_server, routing
-from starling.tools.lib.bulk.indexes import builds as index_builds
+from starling.tools.lib.bulk.indexes import builds, redisearch
 from starling.tools.lib.bulk.indexes import definitions as indexes
-from starling.tools.lib.bulk.indexes import redisearch as redis_indexes
 from starling.tools.lib.bulk.indexes.strings import IndexStrings
 from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
 from starling.tools.lib.client.connection import Client, ServerError, as_dict, info
@@ -39,7 +38,7 @@ def launch_redisearch(kind, launch, monkeypatch):
     if kind == STARLING:
         initialize, describe, convert = (
             IndexStrings.__init__,
-            redis_indexes.create_requests,
+            redisearch.create_requests,
             routing.definition_change,
         )
 
@@ -51,7 +50,7 @@ def launch_redisearch(kind, launch, monkeypatch):
             return [*request[:-1], b"GEOSHAPE"] if request[1].endswith(b"shapes") else request
 
         monkeypatch.setattr(IndexStrings, "__init__", with_strings)
-        monkeypatch.setattr(redis_indexes, "create_requests", lambda *args: [*map(reshaped, describe(*args))])
+        monkeypatch.setattr(redisearch, "create_requests", lambda *args: [*map(reshaped, describe(*args))])
         monkeypatch.setattr(routing, "definition_change", lambda argv: reshaped(convert(argv)))
 
     def start(**options):
@@ -142,12 +141,12 @@ def test_what_ft_info_hides_is_asked_for(launch, monkeypatch, capsys):
     strings.found.add(b"i")
     monkeypatch.setattr(Client, "pipeline", pipeline)
     with closing(Client(("127.0.0.1", node.port))) as client:
-        create, synonyms = redis_indexes.RedisIndexes(client, strings).requests
+        create, synonyms = redisearch.RedisIndexes(client, strings).requests
         assert b" ".join(create).endswith(b"a-b TEXT PHONETIC dm:en WEIGHT 1 t AS t TEXT WEIGHT 1")
         assert synonyms == b"FT.SYNUPDATE i g boy child".split()
         assert f"DEFAULT_DIALECT of {node.address} is 2" in "".join(capsys.readouterr())
         node.run("ACL SETUSER default -FT.INFO")
-        assert "may be missing" in redis_indexes.RedisIndexes(client, strings).gaps[0]
+        assert "may be missing" in redisearch.RedisIndexes(client, strings).gaps[0]
 
 
 @either_server
@@ -331,7 +330,7 @@ def test_a_restore_says_that_the_builds_outlast_its_timeout(fields, launch, tmp_
     node = launch(STARLING)
     node.run(*FILL)
     starling("backup", node.address, tmp_path / "backup")
-    monkeypatch.setattr(index_builds, "info", lambda *_: fields)
-    monkeypatch.setattr(index_builds, "as_dict", lambda _: {b"indexing": 1, b"percent_indexed": b"0.25"})
+    monkeypatch.setattr(builds, "info", lambda *_: fields)
+    monkeypatch.setattr(builds, "as_dict", lambda _: {b"indexing": 1, b"percent_indexed": b"0.25"})
     output = starling("restore", node.address, tmp_path / "backup", "--yes", "--timeout", 0)
     assert "searches are not ready" in output and "has built 25%" in output
