@@ -21,7 +21,6 @@ from tests.support.certificates import Certificates
 from tests.support.oracle import NO_SERVER, REQUIRED, SERVER, Oracle, real_server
 from tests.support.peers import NO_PEER, is_expected, peer_program
 from tests.support.process import Process, Start
-from tests.support.releases import fork_or_start_detached
 from tests.support.server_process import Launch, ServerProcess
 from tests.support.shadow import shadowing
 
@@ -69,13 +68,6 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     if nextitem is not None and _shares_a_cluster(item) and not _shares_a_cluster(nextitem):
         return item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
     return None
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _forked_releases() -> Iterator[None]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("starling.tools.lib.local.processes.start_detached", fork_or_start_detached)
-        yield
 
 
 @pytest.fixture(autouse=True)

@@ -1,4 +1,4 @@
-"""Forks nodes of this and of earlier releases from fork servers, which saves a second of imports each."""
+"""Forks nodes from fork servers, which saves a second of imports each."""
 
 from __future__ import annotations
 
@@ -13,17 +13,12 @@ _servers: dict[frozenset[tuple[str, str]], ForkServer] = {}
 _lock = Lock()
 
 
-def fork_node(
-    args: Sequence[str], folder: Path, log: Path, environment: Mapping[str, str], *, has_pidfile: bool = True
-) -> ForkedNode:
-    """Forks a node as if the command `args` had been run. The environment's PYTHONPATH selects the release.
-
-    `has_pidfile` says whether the requests of that release's fork server name a pidfile.
-    """
+def fork_node(args: Sequence[str], folder: Path, log: Path, environment: Mapping[str, str]) -> ForkedNode:
+    """Forks a node as if the command `args` had been run."""
     key = frozenset(environment.items())
     with _lock:
         if key not in _servers or _servers[key].has_ended():
             _servers[key] = ForkServer(environment)
         server = _servers[key]
-    request = [[*map(str, args)], str(folder.absolute()), str(log.absolute()), *[os.devnull] * has_pidfile]
+    request = [[*map(str, args)], str(folder.absolute()), str(log.absolute()), os.devnull]
     return ForkedNode(server, server.send(request))

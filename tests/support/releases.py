@@ -7,15 +7,10 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
-
-from starling.tools.lib.local.fork_server import CAN_FORK, Process
-from starling.tools.lib.local.processes import start_detached
-from tests.support.forking import fork_node
 
 FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"
 """The commit of the oldest release that supports a rolling upgrade to this one."""
@@ -40,8 +35,6 @@ SELF_MANAGING = (*UNSHARDED, FIRST_SELF_MANAGING)
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")
-_commits: dict[tuple[str, ...], str] = {}
-"""The release of each command that node_command() has returned."""
 
 
 def unpack(commit: str, folder: Path, *paths: str) -> None:
@@ -78,16 +71,4 @@ def node_command(commit: str = LATEST) -> tuple[str, ...]:
     """Returns the command that starts a node of a release. -P keeps it from importing this checkout."""
     # Without cached bytecode every start would compile the whole package.
     environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={_with_bytecode(commit)}")
-    command = (*environment, sys.executable, "-P", "-m", "starling.tools.cli", "node")
-    _commits[command] = commit
-    return command
-
-
-def fork_or_start_detached(args: Sequence[str], folder: Path, log: Path, *more: object) -> Process:
-    """Replaces start_detached(), so that a node of an earlier release comes from its own fork server."""
-    commit = next((it for command, it in _commits.items() if tuple(args[: len(command)]) == command), "")
-    if not (commit and CAN_FORK):
-        return start_detached(args, folder, log, *more)
-    environment = {"PYTHONPATH": str(_with_bytecode(commit))}
-    node = args[args.index(sys.executable) :]
-    return fork_node(node, folder, log, environment, has_pidfile=not FIRST_COMPATIBLE.startswith(commit))
+    return (*environment, sys.executable, "-P", "-m", "starling.tools.cli", "node")
