@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import subprocess
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from itertools import chain
@@ -17,7 +18,9 @@ import pytest
 
 from starling.tools.lib.local.certificates import CertificateAuthority
 from tests.containers.engine import run, wait_for
+from tests.containers.kubernetes import REPOSITORY, TAG
 from tests.containers.release import CHART, NAME, TIMEOUT_S, WAIT, Release
+from tests.containers.upgrade import unpack_latest
 from tests.support import releases
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("kubernetes")]
@@ -357,6 +360,30 @@ print([cluster.incr(key) for key in "abc"], len(cluster.get_primaries()))
         assert release.exec("python", "-c", client) == "[2, 2, 2] 4"
         assert release.exec("python", "-c", client.replace("two words $HOME", "new")) == "[3, 3, 3] 4"
         assert f"maxmemory {MAXMEMORY}" in release.exec("cat", "/etc/starling/starling.conf")
+    finally:
+        print(release.diagnosis())
+        release.helm("uninstall", NAME)
+
+
+@long
+@pytest.mark.release
+def test_the_latest_releases_image_and_chart_upgrade_pod_by_pod(kubernetes, engine, shared, images):
+    image, archive = f"{REPOSITORY}:previous", images / "previous.tar"
+    run(engine.docker("build", "--tag", image, unpack_latest(shared / "previous-image")))
+    with archive.open("wb") as output:
+        subprocess.run(engine.docker("save", image), stdout=output, check=True)
+    run(engine.docker("image", "rm", image))
+    kubernetes.load_images(archive)
+    chart = unpack_latest(images / "previous") / "deploy/helm/starling"  # The sandbox can read this folder.
+    release = Release(kubernetes, "previous")
+    try:
+        release.install("--set=image.tag=previous", chart=chart)
+        pods = release.pods()
+        with release.writing() as report:
+            report()
+            release.upgrade(f"image.tag={TAG}")
+            assert set(release.pods().values()).isdisjoint(pods.values())
+            assert_nothing_is_lost(report)
     finally:
         print(release.diagnosis())
         release.helm("uninstall", NAME)
