@@ -12,8 +12,8 @@ from itertools import count
 from pathlib import Path
 from statistics import median
 
-from starling.tools.bench.servers import STARLING, Program, server_folder
-from starling.tools.bench.workloads.peers import newest_peers
+from starling.tools.bench.harness.peers import newest_peers
+from starling.tools.bench.harness.servers import STARLING, Program, server_folder
 from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, info
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.ports import free_port

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable
 
-from starling.tools.bench.servers import STARLING, running
+from starling.tools.bench.harness.servers import STARLING, running
 from starling.tools.lib.client.connection import Client, info
 
 Request = list[bytes]

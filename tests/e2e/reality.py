@@ -22,7 +22,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.bench.servers import server_folder
+from starling.tools.bench.harness.servers import server_folder
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.sim.cores.measure import Case

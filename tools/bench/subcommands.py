@@ -14,16 +14,16 @@ from typing import Annotated
 import typer
 
 from starling.hot_path import IS_COMPILED
-from starling.tools.bench import page, table
-from starling.tools.bench.json_output import row_json
-from starling.tools.bench.records import BENCHMARK, Record, record
-from starling.tools.bench.results import Plan, Row
-from starling.tools.bench.run import machine, run
-from starling.tools.bench.sections import PUBLISHED, SECTIONS, Section
-from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_server
-from starling.tools.bench.workloads.peers import newest_peers
-from starling.tools.bench.workloads.run import default_plan, run_workloads, sections_with
-from starling.tools.bench.workloads.sections import WORKLOADS
+from starling.tools.bench.harness.peers import newest_peers
+from starling.tools.bench.harness.results import Plan, Row
+from starling.tools.bench.harness.run import Section, machine, run
+from starling.tools.bench.harness.servers import PURE_PYTHON, STARLING, Program, redis_server
+from starling.tools.bench.reports import page, table
+from starling.tools.bench.reports.json_output import row_json
+from starling.tools.bench.reports.records import BENCHMARK, Record, record
+from starling.tools.bench.sections.catalog import PUBLISHED, SECTIONS
+from starling.tools.bench.workload_run import default_plan, run_workloads, sections_with
+from starling.tools.bench.workloads.catalog import WORKLOADS
 from starling.tools.lib.console.drawing import require_matplotlib
 from starling.tools.lib.console.interrupts import interrupted_once
 from starling.tools.lib.console.output import say

@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 
 from starling.protocol.resp.types import Verbatim
-from starling.tools.bench import acl, commands, conditions, load, scripts
-from starling.tools.bench.results import Plan
-from starling.tools.bench.servers import REFERENCE, Program
+from starling.tools.bench.harness import load
+from starling.tools.bench.harness.results import Plan
+from starling.tools.bench.harness.servers import REFERENCE, Program
+from starling.tools.bench.sections import acl, commands, conditions, scripts
 from starling.tools.lib.client.connection import Arg, Client
 from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support.local import Local

@@ -15,10 +15,10 @@ import psutil
 import pytest
 
 from starling.tools.bench import subcommands
-from starling.tools.bench.page import MARKERS
-from starling.tools.bench.results import Plan, Reading, Row
-from starling.tools.bench.sections import Section
-from starling.tools.bench.servers import Program
+from starling.tools.bench.harness.results import Plan, Reading, Row
+from starling.tools.bench.harness.run import Section
+from starling.tools.bench.harness.servers import Program
+from starling.tools.bench.reports.page import MARKERS
 from starling.tools.cli import main
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.processes import NODE_COMMAND, environment

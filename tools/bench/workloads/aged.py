@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 
-from starling.tools.bench.results import Plan, Rows, row_of
+from starling.tools.bench.harness.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.aging import Aging, agings
 from starling.tools.bench.workloads.connections import TIMEOUT_S, pipelines
 from starling.tools.bench.workloads.scripted_cache import SCRIPTED_ID, run_scripted_cache

@@ -8,8 +8,8 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import Any
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.bench.results import Plan, Reading, Row, Rows
-from starling.tools.bench.servers import LOAD_CORE, cpu_s
+from starling.tools.bench.harness.results import Plan, Reading, Row, Rows
+from starling.tools.bench.harness.servers import LOAD_CORE, cpu_s
 from starling.tools.bench.workloads.cases import PIPELINE, Batch, Batches, Case
 from starling.tools.bench.workloads.connections import Connection, RejectedError, exchange, pipelines
 from starling.tools.bench.workloads.datasets import Dataset

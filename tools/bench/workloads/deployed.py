@@ -21,9 +21,9 @@ from hiredis import pack_command
 
 from starling.cluster.node.os.system import pin_process, pinned_to, usable_cores
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.bench.deployments import deployment
-from starling.tools.bench.results import PER_SECOND, Plan, Rows, row_of
-from starling.tools.bench.servers import (
+from starling.tools.bench.harness.deployments import deployment
+from starling.tools.bench.harness.results import PER_SECOND, Plan, Rows, row_of
+from starling.tools.bench.harness.servers import (
     LOAD_CORE,
     SERVER_CORE,
     Program,

@@ -8,11 +8,11 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
-from starling.tools.bench.results import Plan, Rows, row_of
+from starling.tools.bench.harness.peers import with_modules_server
+from starling.tools.bench.harness.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.cases import Case, on
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset
-from starling.tools.bench.workloads.peers import with_modules_server
 from starling.tools.bench.workloads.shapes import UNIT, per_item
 from starling.tools.bench.workloads.targets import fresh_targets
 

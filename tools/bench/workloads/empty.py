@@ -7,9 +7,9 @@ from functools import partial
 
 import psutil
 
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import CLUSTER, Program, cpu_s, started
-from starling.tools.bench.startup import wait_until_listening
+from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.harness.servers import CLUSTER, Program, cpu_s, started
+from starling.tools.bench.sections.startup import wait_until_listening
 
 _MODES = {"standalone": (), "cluster": CLUSTER}
 _UNITS = {"start": " ms", "memory": " MB", "private": " MB", "idle": " ms/s"}

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
-from starling.tools.bench.results import Plan, Rows, row_of
+from starling.tools.bench.harness.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.cases import Case
 from starling.tools.bench.workloads.cpu import measure
 from starling.tools.bench.workloads.datasets import Dataset

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import psutil
 
-from starling.tools.bench.callgrind import TIMEOUT_S, Callgrind
-from starling.tools.bench.results import Plan, Rows, row_of
-from starling.tools.bench.servers import Program, aof_rewrite, error_of, server_folder, started
+from starling.tools.bench.harness.callgrind import TIMEOUT_S, Callgrind
+from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.servers import Program, aof_rewrite, error_of, server_folder, started
 from starling.tools.lib.client.connection import Access, Arg, Client, UnreachableError, info
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError

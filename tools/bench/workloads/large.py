@@ -6,8 +6,8 @@ import math
 from contextlib import closing
 from typing import TypeAlias
 
-from starling.tools.bench.results import Plan, Rows, row_of
-from starling.tools.bench.servers import cpu_s
+from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.servers import cpu_s
 from starling.tools.bench.workloads.cases import Batch, Batches, Case
 from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load

@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.bench.conditions import open_tls_port
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, aof_rewrite, cpu_s, start_replica
+from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.harness.servers import LOAD_CORE, WAIT_TIMEOUT_S, aof_rewrite, cpu_s, start_replica
+from starling.tools.bench.sections.conditions import open_tls_port
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Connection
 from starling.tools.bench.workloads.cpu import UNIT, Player, measure

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 
-from starling.tools.bench.results import Plan, Rows, row_of
-from starling.tools.bench.servers import Program, running
+from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.servers import Program, running
 from starling.tools.bench.workloads.connections import TIMEOUT_S
 from starling.tools.lib.client.connection import ServerError, info
 

@@ -14,13 +14,13 @@ from itertools import count, islice
 from typing import TypeAlias
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.bench.results import TIMES, Plan, Row, Rows, row_of
-from starling.tools.bench.servers import LOAD_CORE, STARLING, cpu_s
+from starling.tools.bench.harness.peers import with_modules_server
+from starling.tools.bench.harness.results import TIMES, Plan, Row, Rows, row_of
+from starling.tools.bench.harness.servers import LOAD_CORE, STARLING, cpu_s
 from starling.tools.bench.workloads import cpu, shapes
 from starling.tools.bench.workloads.cases import PIPELINE
 from starling.tools.bench.workloads.connections import TIMEOUT_S, exchange, pipelines
 from starling.tools.bench.workloads.datasets import Request
-from starling.tools.bench.workloads.peers import with_modules_server
 from starling.tools.bench.workloads.search_data import (
     DIMENSIONS,
     NEIGHBORS,

@@ -9,7 +9,7 @@ from functools import cache
 from itertools import count
 
 from starling.protocol.keyslot import SLOTS, key_slot
-from starling.tools.bench.results import Plan, Rows, row_of
+from starling.tools.bench.harness.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.connections import Chunk, pipelines
 from starling.tools.bench.workloads.datasets import TTL_S, Dataset
 from starling.tools.bench.workloads.targets import Target, encoded, fresh_targets, load, send_to_all

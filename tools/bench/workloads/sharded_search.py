@@ -13,8 +13,8 @@ from typing import TypeAlias
 
 from starling.cluster.node.os.system import pinned_to
 from starling.protocol.keyslot import key_slot
-from starling.tools.bench.results import Plan, Rows, row_of
-from starling.tools.bench.servers import CLUSTER, LOAD_CORE, Program, cpu_s, form_cluster, running
+from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.servers import CLUSTER, LOAD_CORE, Program, cpu_s, form_cluster, running
 from starling.tools.bench.workloads import cpu
 from starling.tools.bench.workloads.connections import exchange, pipelines
 from starling.tools.bench.workloads.datasets import Request

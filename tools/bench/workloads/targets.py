@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 import psutil
 
 from starling.cluster.node.os import system
-from starling.tools.bench.servers import CLUSTER, Program, RunningServer, running, wait_until_ready
+from starling.tools.bench.harness.servers import CLUSTER, Program, RunningServer, running, wait_until_ready
 from starling.tools.bench.workloads.connections import (
     TIMEOUT_S,
     Chunk,

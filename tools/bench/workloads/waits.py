@@ -10,9 +10,9 @@ from dataclasses import replace
 from functools import partial
 
 from starling.cluster.node.os.system import raise_descriptor_limit
-from starling.tools.bench.probe import probed
-from starling.tools.bench.results import Plan, Rows, alternate, row_of
-from starling.tools.bench.servers import running
+from starling.tools.bench.harness.probe import probed
+from starling.tools.bench.harness.results import Plan, Rows, alternate, row_of
+from starling.tools.bench.harness.servers import running
 from starling.tools.bench.workloads.aged import settle, start_defragmenting
 from starling.tools.bench.workloads.aging import DELETE, EXPIRE, Phase, Template
 from starling.tools.bench.workloads.connections import (

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from starling.tools.bench.servers import STARLING
+from starling.tools.bench.harness.servers import STARLING
 from starling.tools.bench.workloads.targets import Target, fresh_targets
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.tools.bench.results import Reading, Row
+from starling.tools.bench.harness.results import Reading, Row
 
 SERVERS = ("Starling", "Redis", "Valkey", "interpreted", "baseline")
 

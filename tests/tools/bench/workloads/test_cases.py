@@ -15,8 +15,9 @@ import pytest
 import starling.cluster.commands  # noqa: F401 - importing it registers all commands
 from starling.cluster.spec.command import COMMANDS as SPECS
 from starling.cluster.spec.command import CommandSpec
-from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.harness.servers import STARLING, Program
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
+from starling.tools.bench.workloads.catalog import row_ids
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import batches_of, prepared
@@ -25,7 +26,6 @@ from starling.tools.bench.workloads.filters import CASES as FILTERS
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
-from starling.tools.bench.workloads.sections import row_ids
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load
 from starling.tools.lib.client.connection import info
 from tests.parity.drive import DATA_GROUPS

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.bench.results import Plan, row_of
-from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.harness.results import Plan, row_of
+from starling.tools.bench.harness.servers import STARLING, Program
+from starling.tools.bench.reports.workload_report import headlines
 from starling.tools.bench.workloads.connections import RejectedError
 from starling.tools.bench.workloads.deployed import round_trips, run_deployed
-from starling.tools.bench.workloads.report import headlines
 from starling.tools.bench.workloads.unpipelined import play
 from tests.support.peers import peer_program
 

@@ -7,13 +7,13 @@ import shlex
 
 import pytest
 
-from starling.tools.bench.records import WORKLOADS, Record
-from starling.tools.bench.results import Plan, row_of
-from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.harness.peers import MODULES_VARIABLE, with_modules_server
+from starling.tools.bench.harness.results import Plan, row_of
+from starling.tools.bench.harness.servers import STARLING, Program
+from starling.tools.bench.reports.overview import paragraphs
+from starling.tools.bench.reports.records import WORKLOADS, Record
+from starling.tools.bench.reports.workload_report import headlines, summary
 from starling.tools.bench.workloads.documents import CASES, document_ids, run_documents
-from starling.tools.bench.workloads.overview import paragraphs
-from starling.tools.bench.workloads.peers import MODULES_VARIABLE, with_modules_server
-from starling.tools.bench.workloads.report import headlines, summary
 from starling.tools.lib.errors import AdminError
 
 

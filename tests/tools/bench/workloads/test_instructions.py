@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.bench.callgrind import parse
-from starling.tools.bench.results import Plan, row_of
-from starling.tools.bench.run import run
-from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.harness.callgrind import parse
+from starling.tools.bench.harness.results import Plan, row_of
+from starling.tools.bench.harness.run import run
+from starling.tools.bench.harness.servers import STARLING, Program
+from starling.tools.bench.reports.workload_report import headlines
+from starling.tools.bench.workloads.catalog import WORKLOADS
 from starling.tools.bench.workloads.instructions import SETUPS, directives, run_instructions
-from starling.tools.bench.workloads.report import headlines
-from starling.tools.bench.workloads.sections import WORKLOADS
 from tests.support.peers import peer_program
 
 BY_NAME = {each.name: each for each in SETUPS}

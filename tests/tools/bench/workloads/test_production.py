@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from starling.tools.bench.results import Plan
-from starling.tools.bench.servers import STARLING
+from starling.tools.bench.harness.results import Plan
+from starling.tools.bench.harness.servers import STARLING
+from starling.tools.bench.reports.workload_report import headlines
 from starling.tools.bench.workloads.cpu import measure
 from starling.tools.bench.workloads.production import ALL_SETTINGS, apply, production_ids, run_production
-from starling.tools.bench.workloads.report import headlines
 from starling.tools.bench.workloads.targets import fresh_targets, load
 from starling.tools.lib.client.connection import info
 from tests.tools.bench.workloads.rows import row

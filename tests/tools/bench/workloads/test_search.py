@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.bench.records import WORKLOADS, Record
-from starling.tools.bench.results import Plan, row_of
-from starling.tools.bench.servers import STARLING
+from starling.tools.bench.harness.peers import MODULES_VARIABLE
+from starling.tools.bench.harness.results import Plan, row_of
+from starling.tools.bench.harness.servers import STARLING
+from starling.tools.bench.reports.overview import paragraphs
+from starling.tools.bench.reports.records import WORKLOADS, Record
+from starling.tools.bench.reports.workload_report import headlines
 from starling.tools.bench.workloads import search, sharded_search
-from starling.tools.bench.workloads.overview import paragraphs
-from starling.tools.bench.workloads.peers import MODULES_VARIABLE
-from starling.tools.bench.workloads.report import headlines
 
 
 @pytest.mark.e2e

@@ -1,0 +1,21 @@
+"""The benchmark of the archive, at a small size."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from starling.tools.bench.harness.results import Plan
+from starling.tools.bench.harness.servers import STARLING
+from starling.tools.bench.sections.archive import run_archive
+from tests.tools.bench.conftest import needs_redis_benchmark
+
+
+@needs_redis_benchmark
+@pytest.mark.slow
+@pytest.mark.release
+def test_it_measures_costs_lag_memory_and_restores(plan: Plan) -> None:
+    rows = list(run_archive(replace(plan, rounds=1, keys=10_000)))
+    assert [row.unit for row in rows] == [*3 * ["/s"], " ms", *2 * [" ms", " MB"]]
+    assert all(row.value(STARLING.name) for row in rows)

@@ -1,0 +1,1 @@
+"""The sections that `starling bench` runs without `--workloads`. catalog.py lists them."""

@@ -1,0 +1,135 @@
+"""Measures `starling archive run` beside one server, and a restore from its folder."""
+
+from __future__ import annotations
+
+import secrets
+import subprocess
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import psutil
+
+from starling.cluster.node.os.system import pinned_to
+from starling.tools.bench.harness.load import Load, fill
+from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.harness.servers import (
+    LOAD_CORE,
+    STARLING,
+    RunningServer,
+    cpu_s,
+    running,
+    server_folder,
+    start_replica,
+)
+from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.storage.locations import Folder
+
+_CLI = (STARLING.command[0], "-P", *STARLING.command[1:-1])
+_SETS = Load("", ["SET", "key:__rand_int__", secrets.token_hex(50)], 0, pipeline=16)
+_TIMEOUT_S = 600
+_POLL_S = 0.1
+
+
+def run_archive(plan: Plan) -> Rows:
+    with running(STARLING) as server:
+        yield from run_rounds(plan, [server], lambda each: _read_costs(each, plan.keys))
+    for keys in (plan.keys // 10, plan.keys):
+        with running(STARLING) as server:
+            fill(server.client, (("SET", f"data:{number}", secrets.token_hex(500)) for number in range(keys)))
+            once = Plan(plan.programs, 1, plan.seconds, keys)
+            yield from run_rounds(once, [server], lambda each: _read_sizes(each, plan.keys))
+
+
+@contextmanager
+def _archiving(server: RunningServer) -> Iterator[tuple[psutil.Process, Path]]:
+    """Yields an archiver and its folder, once that has a restore point."""
+    with server_folder() as folder:
+        command = [*_CLI, "archive", "run", f"{HOST}:{server.port}", "archive"]
+        with pinned_to(LOAD_CORE):
+            process = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)
+        with process:
+            try:
+                _await_point(folder / "archive")
+                yield psutil.Process(process.pid), folder / "archive"
+            finally:
+                process.kill()
+
+
+def _point_s(folder: Path) -> float:
+    return Catalog(Folder(folder)).point_at(None).time_ms / 1000
+
+
+def _await_point(folder: Path, server: RunningServer | None = None) -> None:
+    """Waits for any restore point, or for one with all writes that the server has."""
+    offset = server.client.call("ROLE")[1] if server else 0
+
+    def missing() -> str:
+        try:
+            shard = Catalog(Folder(folder)).point_at(None).shards[0]
+        except AdminError as error:
+            return str(error)
+        return "" if shard.state.offset >= offset else "it lacks writes"
+
+    wait_until("a restore point", missing, _TIMEOUT_S)
+
+
+def _write(server: RunningServer, writes: int) -> float:
+    """Returns the server's CPU seconds."""
+    before_s = cpu_s(server.client)
+    _SETS.send(server.port, writes)
+    return cpu_s(server.client) - before_s
+
+
+def _watch(server: RunningServer, writes: int, archiver: psutil.Process, folder: Path) -> tuple[float, ...]:
+    """Writes, and returns the server's CPU seconds, the worst lag, and the archiver's most memory."""
+    _SETS.send(server.port, 1000)  # An idle server gets no new points.
+    _await_point(folder, server)
+    lag_s, memory = 0.0, 0
+    with ThreadPoolExecutor(1) as pool:
+        writing, is_done = pool.submit(_write, server, writes), False
+        while not is_done:
+            time.sleep(_POLL_S)
+            is_done = writing.done()
+            lag_s = max(lag_s, time.time() - _point_s(folder))
+            memory = max(memory, archiver.memory_info().rss)
+    _await_point(folder, server)
+    return writing.result(), lag_s, memory
+
+
+def _read_costs(server: RunningServer, writes: int) -> list[Reading]:
+    _write(server, writes // 2)  # New keys cost more than overwritten ones.
+    with ExitStack() as stack:
+        start_replica(server, stack)
+        replicated_s = _write(server, writes)
+    with _archiving(server) as (archiver, folder):
+        before_s = sum(archiver.cpu_times()[:2])
+        archived_s, lag_s, _ = _watch(server, writes, archiver, folder)
+        own_s = sum(archiver.cpu_times()[:2]) - before_s
+    return [
+        Reading("SETs per CPU second: primary with a replica", writes / replicated_s),
+        Reading("SETs per CPU second: primary with an archiver", writes / archived_s),
+        Reading("SETs per CPU second: archiver", writes / max(own_s, 0.01)),
+        Reading("Worst age of the newest restore point", lag_s * 1000, " ms"),
+    ]
+
+
+def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
+    keys = server.client.call("DBSIZE")
+    with _archiving(server) as (archiver, folder), running(STARLING) as target:
+        start_s = time.monotonic()
+        command = [*_CLI, "restore", f"{HOST}:{target.port}", str(folder), "--yes"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_S)
+        restore_s = time.monotonic() - start_s
+        if done.returncode or target.client.call("DBSIZE") != keys:
+            raise AdminError(f"the restore failed: {done.stderr.strip()}")
+        memory = _watch(server, writes, archiver, folder)[2]
+    return [
+        Reading(f"Restore of {keys:,} values of 1 kB", restore_s * 1000, " ms"),
+        Reading(f"The archiver's memory with {keys:,} values of 1 kB", memory / 1e6, " MB"),
+    ]

@@ -1,0 +1,96 @@
+"""Measures how fast slots migrate, both when they are empty and when they hold small keys.
+
+It compares redis-cli, which moves one slot at a time, with `starling reshard`.
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+
+from starling.protocol.keyslot import key_slot
+from starling.tools.bench.harness.load import TIMEOUT_S, fill
+from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds, side_by_side
+from starling.tools.bench.harness.servers import WAIT_TIMEOUT_S, BenchCluster, cluster
+from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.console.progress import SilentProgress
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.health.check import check
+from starling.tools.lib.local.cluster import HOST
+from starling.tools.lib.migration import plan as plans
+from starling.tools.lib.migration.move import move_slots
+from starling.tools.lib.nodes.topology import Cluster, Member
+
+SLOTS = 200
+KEYS = 100_000
+NODE_TIMEOUT_MS = 15_000
+
+
+def run_slots(plan: Plan) -> Rows:
+    """Measures slots migrated per second in three-node clusters, with redis-cli and with `starling
+    reshard`.
+    """
+    with side_by_side(cluster(each, 0, NODE_TIMEOUT_MS) for each in plan.programs) as clusters:
+        for content in ("empty slots", f"slots with {KEYS // 16384} small keys each"):
+            if content != "empty slots":
+                for each in clusters:
+                    _fill(each)
+            for tool, move in (("redis-cli", _by_redis_cli), ("starling reshard", _by_starling)):
+                yield from run_rounds(plan, clusters, partial(_read, f"{content}, {tool}", move))
+
+
+Move = Callable[[Cluster, Member, Member], None]
+
+
+def _read(title: str, move: Move, nodes: BenchCluster) -> list[Reading]:
+    wait_until("all nodes to agree about the last move", lambda: _problem(nodes), WAIT_TIMEOUT_S)
+    with _topology(nodes) as topology:
+        source, *_, target = sorted(topology.primaries, key=lambda member: -len(member.slots))
+        began_s = time.monotonic()
+        move(topology, source, target)
+        return [Reading(title, SLOTS / (time.monotonic() - began_s))]
+
+
+def _topology(nodes: BenchCluster) -> closing[Cluster]:
+    return closing(Cluster((HOST, nodes.local.layout.port)))
+
+
+def _problem(nodes: BenchCluster) -> str:
+    with _topology(nodes) as topology:
+        health = check(topology)
+    return "" if health.is_healthy else "; ".join(health.lines())
+
+
+def _by_redis_cli(topology: Cluster, source: Member, target: Member) -> None:
+    where = f"{topology.entry[0]}:{topology.entry[1]}"
+    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
+    redis_cli_cluster("reshard", where, *args)
+
+
+def redis_cli_cluster(*args: str, timeout_s: float = TIMEOUT_S) -> None:
+    """Runs a subcommand of `redis-cli --cluster`. Raises AdminError if it fails."""
+    program = shutil.which("redis-cli")
+    if program is None:
+        raise AdminError("redis-cli is not installed (Debian: apt install redis-tools)")
+    command = [program, "--cluster", *args, "--cluster-yes"]
+    # Use a pipe, whose EOF is noticed at once. Without it, subprocess polls for the exit only every 50 ms.
+    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s)
+    if done.returncode:
+        raise AdminError(f"redis-cli --cluster {args[0]} failed: {(done.stdout + done.stderr)[-300:]}")
+
+
+def _by_starling(topology: Cluster, source: Member, target: Member) -> None:
+    moving = plans.take({source.id: source.slots}, target.id, SLOTS)
+    move_slots(topology, moving, SilentProgress())
+
+
+def _fill(nodes: BenchCluster) -> None:
+    with _topology(nodes) as topology:
+        keys = [f"key:{number}" for number in range(KEYS)]
+        for member in topology.primaries:
+            own = [key for key in keys if key_slot(key.encode()) in member.slots]
+            fill(topology.client(member), (("SET", key, "x" * 20) for key in own))
