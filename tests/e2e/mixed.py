@@ -7,8 +7,7 @@ from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.lib.nodes.topology import cluster_info
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.managed import SeededCluster
-from tests.e2e.unsharded import UnshardedCluster
+from tests.e2e.unsharded import StandalonePortCluster, UnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
 
@@ -38,9 +37,10 @@ class MixedCluster(RunningCluster):
         self.restart(port)
         self.wait_until_ok()
 
-    def restart(self, port):
-        self.local._command = NODE_COMMAND if port in self.upgraded else self._old_command
-        super().restart(port)
+    def restart(self, *ports):
+        for port in ports:
+            self.local._command = NODE_COMMAND if port in self.upgraded else self._old_command
+            super().restart(port)
 
     def info(self, port):
         return cluster_info(self.client(port))
@@ -68,29 +68,36 @@ class MixedCluster(RunningCluster):
     def reshard(self, source, target, *options):
         nodes = ("--from", self.myself(source).id, "--to", self.myself(target).id)
         before = len(self.myself(target).slots)
-        self.starling("reshard", self.address, *nodes, "--slots", "150", "--yes", *options)
-        assert len(self.myself(target).slots) == before + 150
+        self.starling("reshard", self.address, *nodes, "--slots", "1000", "--yes", *options)
+        assert len(self.myself(target).slots) == before + 1000
         self.wait_until_ok()
 
 
-class MixedSeededCluster(MixedCluster, SeededCluster):
+class MixedSeededCluster(MixedCluster, StandalonePortCluster):
     """A self-managing cluster that nodes of the latest release found."""
 
-    def _set(self, port, *pair):
-        return self.starling("config set", f"{HOST}:{port}", *pair)
+    def replace_by_the_guide(self, port, *, upgrade=True):
+        """Takes steps 2 to 4 of "Upgrade all nodes" in docs/procedures/restart.md."""
+        node, wait = f"{HOST}:{port}", ("--wait", "--timeout", "600")
+        self.starling("status", node, "--can-stop", node, *wait)
+        self.replace(port, upgrade=upgrade)
+        self.starling("status", node, *wait)
+
+    def remaining(self):
+        """Returns the ports of the nodes that are not upgraded, with the primaries last."""
+        return sorted({*self.ports} - self.upgraded, key=lambda port: bool(self.myself(port).slots))
+
+    def share(self, *pairs):
+        assert "whole cluster" in self.starling("config set", self.address, *pairs)
 
     def _values(self, name):
         return {config(self.client(port), name) for port in self.ports}
-
-    def check_change_beside_old_nodes(self):
-        assert "whole cluster" in self._set(min(self.upgraded), "slowlog-max-len", "77")
-        assert self._values("slowlog-max-len") == {"77"}
 
     def check_shared_change(self):
         """Shares a password while a replica is down, which then has to log in without masterauth."""
         replica = next(port for port in self.ports if not self.myself(port).is_primary)
         self.terminate(replica)
-        assert "whole cluster" in self._set(self.port, "slowlog-max-len", "88", "requirepass", "shared")
+        self.share("slowlog-max-len", "88", "requirepass", "shared")
         self.restart(replica)
         self.wait_until_ok(60)
         assert (self._values("slowlog-max-len"), self._values("requirepass")) == ({"88"}, {"shared"})

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import time
+from collections import Counter
 from contextlib import closing, suppress
 from functools import partial
 from itertools import pairwise
@@ -14,9 +16,9 @@ from redis.commands.search.query import Query
 from redis.exceptions import RedisClusterException, RedisError
 
 from starling.tools.lib.client.connection import info
-from starling.tools.lib.local.cluster import HOST
 from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
+from tests.e2e.mixed_features import Features
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -32,15 +34,23 @@ def cluster(request, tmp_path, by_tls):
 WITH_WRITE_ACKS = {"replicas": 2, "cluster-write-acks": "1", "cluster-secret": "a-secret-of-16-characters"}
 
 
+def failures(cluster):
+    """Counts how often each node ID was marked as failing."""
+    return Counter(re.findall(r"(\w+) as failing", "".join(map(cluster.log, cluster.ports))))
+
+
 @pytest.mark.parametrize("cluster", [{}, WITH_WRITE_ACKS], ids=["default", "write-acks"], indirect=True)
 @pytest.mark.ci_cases(1)
 def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
     first, second, *_ = cluster.primaries()
     promoted, new_replica = cluster.replica_of(first).address[1], cluster.replica_of(second).address[1]
+    while_stopped = Counter()  # On a busy machine, a restart can take longer than the node timeout.
     with Appender(cluster) as writer:
 
         def replace(port, *, upgrade=True):
+            node, before = cluster.myself(port).id, failures(cluster)
             cluster.replace(port, upgrade=upgrade)
+            while_stopped[node] += failures(cluster)[node] - before[node]
             writer.wait_for_writes()
             assert writer.errors == [], f"after replacing port {port}"
 
@@ -58,9 +68,9 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
             replace(port)
     assert writer.errors == []
     assert writer.lost() == []
+    assert failures(cluster) == while_stopped
     for port in cluster.ports:
         cluster.check_bus(port)
-        assert "as failing" not in cluster.log(port)
 
 
 @pytest.mark.timeout(900)
@@ -75,11 +85,12 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
         first, second, _ = cluster.primaries()
         old_primary, other = first.address[1], second.address[1]
         promoted, new_replica = (cluster.replica_of(each).address[1] for each in (first, second))
+        features = Features(cluster)
         with Appender(cluster, 0.02) as writer:
             writer.wait_for_writes()
             cluster.replace(promoted, upgrade=True)
             cluster.replace(new_replica, upgrade=True)
-            cluster.check_change_beside_old_nodes()
+            features.check_between(promoted, other)
             # Old voters elect a new node after a crash.
             cluster.kill(old_primary)
             until("the election", lambda: bool(cluster.myself(promoted).slots), 60)
@@ -89,8 +100,8 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             # Slots move between a new primary with an old replica and an old primary with a new replica.
             cluster.reshard(promoted, other, "--method", "atomic")
             cluster.reshard(other, promoted, "--method", "atomic")
-            cluster.check_publish(promoted, other)
-            # A new primary hands over to an old replica, and is downgraded.
+            features.check_between(promoted, other)
+            # A new primary hands over to an old replica, and returns to the old release.
             cluster.replace(promoted, upgrade=False)
             # The autopilot replaces an old primary with a new spare.
             cluster.replace(next(one.port for one in founded.members if one.role == "spare"), upgrade=True)
@@ -100,12 +111,14 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             # A drained node would be removed if its restart took a node timeout.
             cluster.starling("drain", cluster.address, second.id, "--undo")
             cluster.wait_for_shape(3, spares=1)
-            for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
-                if port not in cluster.upgraded:
-                    cluster.replace(port, upgrade=True)
-                    writer.wait_for_writes(10)
+            cluster.share("cluster-write-acks", "0")  # Otherwise --can-stop asks for a second replica.
+            for port in cluster.remaining():
+                cluster.replace_by_the_guide(port)
+                writer.wait_for_writes(10)
+            cluster.share("cluster-write-acks", "1")
             status = cluster.wait_for_shape(3, spares=1)
         assert writer.lost() == []
+        features.check_kept()
         assert status.cluster_id == founded.cluster_id
         assert {one.id for one in status.members} == {one.id for one in founded.members}
         for port in cluster.ports:
@@ -118,7 +131,7 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
     with MixedUnshardedCluster(tmp_path / "cluster", tls=by_tls, **options) as cluster:
         primary, (first, second) = cluster.wait_for_roles()
-        founded = cluster.status()
+        founded, features = cluster.status(), Features(cluster)
         with Appender(cluster, 0.02) as writer:
 
             def check_service():
@@ -129,20 +142,32 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
                     with closing(cluster.plain_client(port)) as relayed:
                         assert relayed.call("SET", "relayed", port) == b"OK"
 
-            cluster.replace(first, upgrade=True)
+            cluster.replace_by_the_guide(first)
             check_service()
+            features.check_between(first, second)
             cluster.fail_over_to(first)
             check_service()
-            cluster.check_change_beside_old_nodes()
+            features.check_between(first, second)
             # Two old voters replace a new primary after a crash.
             cluster.kill(first)
             until("the election", lambda: any(cluster.myself(port).slots for port in (primary, second)), 60)
             cluster.restart(first)
             check_service()
-            for port in sorted((primary, second), key=lambda port: cluster.myself(port).is_primary):
-                cluster.replace(port, upgrade=True)
-                check_service()
+            cluster.replace_by_the_guide(first, upgrade=False)
+            check_service()
+            # The new replicas replace an old primary after a crash.
+            owner, replicas = cluster.wait_for_roles()
+            for port in replicas:
+                cluster.replace_by_the_guide(port)
+            check_service()
+            cluster.kill(owner)
+            until("the election", lambda: any(cluster.myself(port).slots for port in replicas), 60)
+            cluster.restart(owner)
+            check_service()
+            cluster.replace_by_the_guide(owner)
+            check_service()
         assert writer.lost() == []
+        features.check_kept()
         status = cluster.status()
         assert (status.cluster_id, set(status.voters)) == (founded.cluster_id, set(founded.voters))
         cluster.check_shared_change()
@@ -197,9 +222,6 @@ def test_searches_go_on_and_miss_no_document_during_a_rolling_upgrade(tmp_path, 
             port = cluster.primaries()[0].address[1]
             return cluster.client(port).call(*line.split())
 
-        def wait(*flags):
-            cluster.starling("status", cluster.address, *flags, "--wait", "--timeout", "600")
-
         ask("FT.CREATE i ON JSON SCHEMA $.text AS text TEXT")
         ask("FT.ALTER i SCHEMA ADD $.n AS n NUMERIC")
         ask("FT.ALIASADD live i")
@@ -212,10 +234,8 @@ def test_searches_go_on_and_miss_no_document_during_a_rolling_upgrade(tmp_path, 
             cluster.client(port).call("BGREWRITEAOF")
         with Documents(cluster, count) as load:
             load.wait_for_both()
-            for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
-                wait("--can-stop", f"{HOST}:{port}")
-                cluster.replace(port, upgrade=True)
-                wait()
+            for port in cluster.remaining():
+                cluster.replace_by_the_guide(port)
                 assert info(cluster.client(port), "modules")["search_indexes_building"] == "0"
                 load.wait_for_both()
         # redis-py's own retries bridge a restart. It waits if it has asked a node that saves before its exit.

@@ -1,4 +1,4 @@
-"""An unsharded cluster of three real processes, each with a standalone port."""
+"""Clusters of real processes with standalone ports, such as an unsharded one of three nodes."""
 
 from __future__ import annotations
 
@@ -21,15 +21,28 @@ OPTIONS = {
 }
 
 
-class UnshardedCluster(SeededCluster):
+class StandalonePortCluster(SeededCluster):
     """`standalone_ports` has each node's standalone port by its `port`."""
 
-    def __init__(self, folder, *, tls=False, **options):
-        super().__init__(folder, 3, tls=tls, **OPTIONS | options)
+    def __init__(self, folder, nodes, *, tls, **options):
+        super().__init__(folder, nodes, tls=tls, **options)
         self.standalone_ports = {port: free_port() for port in self.ports}
         directive = "standalone-tls-port" if tls else "standalone-port"
         for port, standalone_port in self.standalone_ports.items():
             self.node_dir(port).add_config(f"{directive} {standalone_port}")
+
+    def plain_call(self, port, *request):
+        with closing(self.plain_client(port)) as client:
+            return client.call(*request)
+
+    def plain_client(self, port):
+        """Returns a new connection to a node's standalone port."""
+        return Client((HOST, self.standalone_ports[port]), self.local.access, timeout_s=TIMEOUT_S)
+
+
+class UnshardedCluster(StandalonePortCluster):
+    def __init__(self, folder, *, tls=False, **options):
+        super().__init__(folder, 3, tls=tls, **OPTIONS | options)
 
     def wait_for_roles(self):
         """Waits until either replica could replace the primary. Returns the primary's port and theirs."""
@@ -43,11 +56,3 @@ class UnshardedCluster(SeededCluster):
     def in_sync(self, primary):
         agreed = re.findall(r"Agreed in-sync set: (.*)", self.log(primary))
         return agreed[-1].split() if agreed else []
-
-    def plain_call(self, port, *request):
-        with closing(self.plain_client(port)) as client:
-            return client.call(*request)
-
-    def plain_client(self, port):
-        """Returns a new connection to a node's standalone port."""
-        return Client((HOST, self.standalone_ports[port]), self.local.access, timeout_s=TIMEOUT_S)
