@@ -12,18 +12,17 @@
 
 Some trailers are *checkpoints*, which name the replication ids and point to the previous checkpoint.
 
-Under load, a *run* of short trailers lies between two full ones:
+Most batches end with a short trailer instead. Those after a full one form a *run*:
 
     #<delta><checksum>
 
 Here the delta accounts for every byte of the batch, so it gives the batch's size and the growth of the
 offset. The checksum has six digits of base 64, from `?` to `~`. The first short trailer follows run_header().
-For example, `#c41g1A~kPx_` says that the stream has the batch's 41 bytes and one GETACK. A run begins at the
-fifth batch without a pause. A full trailer ends it at a checkpoint, after a cron interval without writes, at
-a clean stop, and for any unusual batch, such as one that changes the database.
+For example, `#c41g1A~kPx_` says that the stream has the batch's 41 bytes and one GETACK. A full trailer ends
+the run at a checkpoint, and for any unusual batch, such as one that changes the database.
 
-Releases 1.1 and 1.2 skip short trailers. For them, the full trailer after a run counts the run in its batch,
-and its delta begins with `f0s<run bytes>`. They fail at `f0`, instead of serving a stream without the run.
+In files of releases 1.3 and 1.4, UNTRACKED follows the header of a run, and means nothing there. The full
+trailer after such a run counts it in its batch, and its delta begins with `f0s<run bytes>`.
 """
 
 from __future__ import annotations
@@ -130,11 +129,8 @@ def crc_after(trailer: re.Match[bytes]) -> int:
 
 
 def run_header(offset: int, database: int, *, is_primary: bool) -> bytes:
-    """Returns the lines that begin a run at `offset`. Only a primary's position includes its idle bytes.
-
-    UNTRACKED keeps releases up to 1.2 from dropping the whole run as one torn batch.
-    """
-    return b"#RUN:%d %d %d\r\n%b" % (offset, database, is_primary, UNTRACKED)
+    """Returns the line that begins a run at `offset`. Only a primary's position includes its idle bytes."""
+    return b"#RUN:%d %d %d\r\n" % (offset, database, is_primary)
 
 
 def delta_lines(delta: bytearray) -> bytes:

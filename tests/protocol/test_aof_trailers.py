@@ -23,3 +23,9 @@ def test_a_short_trailer_gives_its_batch_offsets_and_checksum():
         assert add_short_trailer(data, 2, delta, crc32(b"ab")) == crc32(data)
         expected = Trailer(2, 2 + size, len(data), size + 65, size + 37, -1, delta, None, crc32(data))
         assert parse_trailer(bytes(data), len(data)) == expected
+
+
+def test_a_stored_trailer_that_counts_its_run_reads_like_one_that_does_not():
+    for line in (b"#SUM:30 900 0 2 c21 0000abcd\r\n", b"#SUM:530 900 0 2 f0s500c21 0000abcd\r\n"):
+        trailer = parse_trailer(line, 1000 + len(line))
+        assert (trailer.batch_start, trailer.offset, trailer.delta) == (970, 900, b"c21")

@@ -496,7 +496,6 @@ class AofWriter:
         now_ms = self._world.now_ms()
         if self._file is not None:
             self.record_ids()
-            self.annotations.tick()
             self.backlog.trim()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
@@ -526,8 +525,6 @@ class AofWriter:
         """
         if self._syncing or (not self.is_healthy and self._world.now_ms() < self._retry_ms):
             return
-        if self._file is not None:
-            self.annotations.end_run()
         self.flush()
         if self._file is not None and self._unsynced_bytes:
             self._start_sync()

@@ -12,7 +12,6 @@ from starling.protocol.reused_lists cimport drop_all
 
 cdef bytes _SELECT
 cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
-cdef long long _BATCHES_BEFORE_RUN
 
 
 @cython.final
@@ -29,9 +28,8 @@ cdef class PositionAnnotations:
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset
     cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
-    cdef long long _run_bytes, _database, _batches, _batches_at_tick
-    cdef bint _had_field_expiry, _is_primary
-    cdef public bint writes_runs
+    cdef long long _database
+    cdef bint _had_field_expiry, _is_in_run, _is_primary
 
     cdef long long _flaws(self) noexcept
     @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
@@ -47,8 +45,6 @@ cdef class PositionAnnotations:
     cdef inline int _describe_stream(self) except -1
     cpdef int end_batch(self) except -1
     cpdef take_stream(self)
-    cpdef tick(self)
-    cpdef end_run(self)
     @cython.locals(is_plain=cython.bint)
     cdef inline bint _has_same_ids(self) except -1
     cdef inline bint _begins_with(self, bytes prefix) noexcept

@@ -4,7 +4,7 @@
 replica has newer data. It comes after the writes that it covers, so it holds even in a truncated file.
 
 The trailer (protocol/aof_trailers.py) says more: the files up to here are exactly the data at that offset.
-It is left out whenever that may not be true. Outside a cluster, a short trailer stands for both annotations.
+It is left out whenever that may not be true. Usually, a short trailer stands for both annotations.
 """
 
 from __future__ import annotations
@@ -30,8 +30,6 @@ _SELECT = b"*2\r\n$6\r\nSELECT"
 _CHECKPOINT_BYTES = 256 << 10
 _DELTA_BYTES_MAX = 32 << 10
 _INLINE_DELTA_BYTES_MAX = 200
-_BATCHES_BEFORE_RUN = 4
-"""Ending a run in a pause costs a write and an fsync, so occasional writes get full trailers."""
 
 
 class PositionAnnotations:
@@ -41,8 +39,6 @@ class PositionAnnotations:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
         self._backlog = backlog
-        self.writes_runs = not server.options.cluster_enabled
-        """Releases up to 1.2 skip short trailers, so after a downgrade they could elect a damaged copy."""
         self._divergence, self._formats = server.replication.divergence, server.replication.formats
         self._delta, self._fields = DeltaEncoder(), bytearray()
         self.crc = 0
@@ -55,11 +51,9 @@ class PositionAnnotations:
         self._checkpoint_id = ""
         self._had_field_expiry = False
         self._link = FileLink()
-        self._run_bytes = self._database = 0
-        """The size of the open run in the file, and its database."""
-        self._is_primary = False
-        self._batches = self._batches_at_tick = 0
-        """The number of batches since the last pause."""
+        self._is_in_run = False
+        self._database, self._is_primary = 0, False
+        """As of the last full trailer. A run depends on both."""
 
     @property
     def last(self) -> Position:
@@ -108,29 +102,16 @@ class PositionAnnotations:
 
     def stop(self) -> None:
         self._replication.unrecorded = None
-        self._run_bytes = 0
+        self._is_in_run = False
         self._backlog.clear()
 
     # Annotating
 
     def end_batch(self) -> None:
         """Must be called before the buffer is written."""
-        self._batches += 1
-        may_be_short = self.writes_runs and self._batches > _BATCHES_BEFORE_RUN
-        if may_be_short and self._is_in_same_stream() and self._is_usual_batch():
+        if self._is_in_same_stream() and self._is_usual_batch():
             self._append_short_trailer()
         else:
-            self.append()
-
-    def tick(self) -> None:
-        """Ends the run when writes pause, so that earlier releases need no full sync after a crash."""
-        if self._batches == self._batches_at_tick:
-            self._batches = 0
-            self.end_run()
-        self._batches_at_tick = self._batches
-
-    def end_run(self) -> None:
-        if self._run_bytes and self._is_applied():
             self.append()
 
     def append(self) -> None:
@@ -209,7 +190,7 @@ class PositionAnnotations:
                 self._aof_buffer.pending += position_line(position.encode())
                 self.position_offset = offset
             self._position_id, self._ancestors = position.id, position.ancestors
-        if offset != self.position_offset or self._run_bytes:
+        if offset != self.position_offset:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
             self.position_offset = offset
 
@@ -257,12 +238,12 @@ class PositionAnnotations:
         replication, aof_buffer = self._replication, self._aof_buffer
         pending, delta = aof_buffer.pending, self._delta.finish()
         self.position_offset = replication.offset if self._is_primary else replication.data_offset
-        if not self._run_bytes:
+        if not self._is_in_run:
+            self._is_in_run = True
             header = run_header(self._stream_offset, self._database, is_primary=self._is_primary)
             pending += header
             add_instruction(delta, ord("s"), len(header))
         self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.taken_bytes, delta, self.crc)
-        self._run_bytes += aof_buffer.taken_bytes + len(pending) - self._batch_at
         self._begin_batch()
 
     def _begin_batch(self) -> None:
@@ -295,16 +276,14 @@ class PositionAnnotations:
             )
             delta = delta + checkpoint.encode()
         clear(self._fields)
-        add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at + self._run_bytes, b" ")
+        add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at, b" ")
         add_number(self._fields, b"", offset, b" ")
         add_number(self._fields, b"", offset - replication.data_offset, b" ")
         add_number(self._fields, b"", replication.database, b" ")
-        if self._run_bytes and not has_gap:
-            add_number(self._fields, b"f0s", self._run_bytes, b"")
         self._sum()
         self.crc = add_trailer(pending, self._fields, delta, self.crc)
         self._begin_batch()
-        self._run_bytes = 0
+        self._is_in_run = False
         self._database, self._is_primary = replication.database, replication.primary is None
         if has_gap:
             self._backlog.clear()

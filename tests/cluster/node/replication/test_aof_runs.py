@@ -3,7 +3,7 @@
 import pytest
 
 from starling.protocol.aof import ANNOTATION_BYTES_MAX
-from starling.protocol.aof_trailers import TRAILER, parse_trailer, run_header
+from starling.protocol.aof_trailers import TRAILER, UNTRACKED, parse_trailer, run_header
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.cli import main
 from starling.tools.sim.nodes.cluster import PORT
@@ -23,9 +23,6 @@ def is_in_run(host):
 
 
 def open_run(nodes, values=(b"v",) * 12):
-    """Cluster nodes write no runs by themselves, but must read those of a node that ran outside a cluster."""
-    for host in nodes.alive():
-        host.node.persistence.aof.annotations.writes_runs = True
     client = nodes.client(nodes.primary.host)
     client.call("SELECT", "2")
     for value in values:
@@ -42,9 +39,9 @@ def pair(**settings):
     return cluster
 
 
-@pytest.mark.parametrize(("start", "ratio"), [(pair, 1.4), (Nodes, 2.2)])
+@pytest.mark.parametrize("start", [pair, Nodes])
 @pytest.mark.parametrize("fsync", ["everysec", "always"])
-def test_annotations_add_little_to_small_writes(start, ratio, fsync):
+def test_annotations_add_little_to_small_writes(start, fsync):
     nodes = start(appendfsync=fsync)
     primary = next(host for host in nodes.hosts if host.node.server.replication.primary is None)
     before, client = [len(aof(host)) for host in nodes.hosts], nodes.client(primary.host)
@@ -52,17 +49,20 @@ def test_annotations_add_little_to_small_writes(start, ratio, fsync):
         client.call("SET", f"key:{number:08}", "xxx")
     nodes.run(300)
     for host, size in zip(nodes.hosts, before, strict=True):
-        assert 41_000 < len(aof(host)) - size <= ratio * 41_000
+        assert 41_000 < len(aof(host)) - size <= 1.4 * 41_000
 
 
-def test_a_pause_ends_the_run_and_occasional_writes_begin_none():
-    nodes = Nodes()
-    open_run(nodes)
-    nodes.run(400)
+def test_occasional_writes_continue_a_run_across_pings():
+    nodes = Nodes(repl_ping_replica_period="1")
+    nodes.write(1)
     for _ in range(8):
-        assert not any(map(is_in_run, nodes.hosts))
         nodes.run(400)
         nodes.write(1)
+        assert all(map(is_in_run, nodes.hosts))
+    nodes.run(2500)
+    nodes.stop("kill", *nodes.hosts)
+    start_all(nodes.hosts)
+    nodes.check()
 
 
 @pytest.mark.parametrize("how", ["kill", "power cut"])
@@ -92,7 +92,11 @@ def test_a_replica_is_served_from_runs():
     assert logged(nodes.owner(), "from the AOF")
 
 
-@pytest.mark.parametrize("rest", [b"*2", b"#c24?a", bytes(600), LOOKALIKES[1] + b"\r\n#c2"], ids=range(4))
+@pytest.mark.parametrize(
+    "rest",
+    [b"*2", b"#c24?a", bytes(600), *(LOOKALIKES[1] + b"\r\n" + mark + b"#c2" for mark in (b"", UNTRACKED))],
+    ids=range(5),
+)
 def test_only_the_torn_batch_of_a_run_is_dropped(rest):
     nodes = Nodes(appendfsync="no")
     open_run(nodes, LOOKALIKES * 6)
@@ -111,7 +115,7 @@ def test_a_truncated_run_has_the_position_of_its_last_trailer():
     whole = aof(host)
     host.crash()
     replica.crash()
-    for size in range(whole.rindex(b"#RUN:"), len(whole), 5):
+    for size in range(min(offsets), len(whole), 5):
         host.disk.contents[increments(host)[-1]] = whole[:size]
         host.start()
         expected = max(offset for end, offset in offsets.items() if end <= size)
