@@ -14,16 +14,16 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
-from starling.cluster.node.shared.history import NO_PASSWORDS, former, is_listed, was_replaced_whole
+from starling.cluster.node.shared.earlier_rules import Aliases, was_replaced_whole, whole_fingerprint
+from starling.cluster.node.shared.history import NO_PASSWORDS, former
 from starling.cluster.node.shared.own_state import (
-    OUTDATED,
     Dated,
     OwnState,
     PartDates,
     shared_parts,
     version_of,
 )
-from starling.cluster.node.shared.own_values import OFF, Aliases, Fingerprints, Part, rival, whole_fingerprint
+from starling.cluster.node.shared.own_values import OFF, Fingerprints, Part, rival
 
 
 class ChangedPart(NamedTuple):
@@ -40,7 +40,7 @@ class ChangedPart(NamedTuple):
     line: Sequence[str]
     """For requirepass, the passwords of the `user default` line that the node had loaded before this edit."""
     aliases: Aliases
-    """The fingerprints under which an earlier release may have recorded the items."""
+    """The other fingerprints under which stored files may list the items."""
 
 
 def date(content: Content, found: ChangedPart) -> Dated:
@@ -103,26 +103,6 @@ def can_date_when_blank(own: OwnState, key: Key, part: Part) -> bool:
     if was_replaced_whole(own.base, key, whole_fingerprint(key, own.values)):
         return False
     return part != Part.PASSWORDS or bool(former(own.base, rival(key))) or not version_of(own.base, key)
-
-
-def after_upgrade(
-    content: Content, key: Key, dates: PartDates, known: tuple[int, bool] | None, *, is_file_old: bool
-) -> PartDates:
-    """Corrects the dates at the first start after an upgrade from release 1.0. `known` is the version and
-    certainty that release 1.0 recorded for the whole value, if any.
-    """
-    if known is not None:
-        version, is_certain = known[0] or OUTDATED, known[1]
-    elif rival(key)[0] == Kind.USER:
-        # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
-        version, is_certain = OUTDATED, True
-    elif is_file_old and not is_listed(content, version_of(content, key)):
-        # The config file is older than nodes.conf.shared, but any save renews that file, as when the first
-        # upgraded node lists its edit. So another member may still find that this value is an edit.
-        version, is_certain = OUTDATED, False
-    else:
-        return dates
-    return {part: Dated(each.fingerprints, version, is_certain) for part, each in dates.items()}
 
 
 def after_acl_load(written: PartDates, stated: Fingerprints | None, version: int) -> PartDates:

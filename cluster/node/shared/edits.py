@@ -14,7 +14,7 @@ from typing import Final
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
-from starling.cluster.node.shared import dating, default_user, outdating
+from starling.cluster.node.shared import dating, default_user, earlier_rules, outdating
 from starling.cluster.node.shared.own_file import OwnFile
 from starling.cluster.node.shared.own_state import (
     OUTDATED,
@@ -26,17 +26,13 @@ from starling.cluster.node.shared.own_state import (
 )
 from starling.cluster.node.shared.own_values import (
     OFF,
-    Aliases,
     Fingerprints,
     Part,
     directive_values,
-    earlier_aliases,
     fingerprints,
-    fingerprints_in_1_3,
     rival,
     stated_directives,
     stated_users,
-    whole_fingerprint,
 )
 from starling.cluster.node.world import Wait, World
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
@@ -93,12 +89,7 @@ class EditTracker:
     def parse_users(self, options: ServerOptions, acl_text: str) -> Mapping[Key, Fingerprints]:
         """Returns the parts that the users' lines state. Raises UserError."""
         self._lines, stated = stated_users(options.user, acl_text, all_channels=self._file.all_channels)
-        self._file.in_1_3 |= fingerprints_in_1_3(self._lines.values())
         return stated
-
-    def aliases(self, key: Key, shared: bytes | None, *values: bytes | None) -> Aliases:
-        """Returns earlier releases' fingerprints of a user's line, and of further `values` of that user."""
-        return earlier_aliases(key, (self._lines.get(key), *values), shared)
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
         """Dates the `items` of a part whose previous state was `last`. `is_seen` says that the node knows
@@ -106,7 +97,7 @@ class EditTracker:
         """
         if last is not None and last.fingerprints == items:
             return last
-        aliases = self.aliases(key, self._content.get(*key).value)
+        aliases = earlier_rules.earlier_aliases(key, self._lines.get(key), self._content.get(*key).value)
         earlier = [alias for each in items for alias in reversed(aliases.get(each, []))]
         if last is not None and not is_seen and set(last.fingerprints).intersection(earlier):
             return last._replace(fingerprints=items)
@@ -145,9 +136,9 @@ class EditTracker:
         for key, found in stated.items():
             dates = {part: self._date_at_start(key, part, items) for part, items in found.items()}
             if file.is_from_1_0:
-                known = file.whole.get(whole_fingerprint(key, self._values))
+                known = file.whole.get(earlier_rules.whole_fingerprint(key, self._values))
                 is_old = are_files_old and self._is_in_files(key)
-                dates = dating.after_upgrade(self._content, key, dates, known, is_file_old=is_old)
+                dates = earlier_rules.after_upgrade(self._content, key, dates, known, is_file_old=is_old)
             self._load(key, dates)
         if kind == Kind.USER:
             file.was_readable = self._sources is not None

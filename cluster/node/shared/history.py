@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.shared.own_state import OUTDATED, Dated, shared_parts
-from starling.cluster.node.shared.own_values import Aliases, Fingerprints, Part, digest, fingerprints, rival
+from starling.cluster.node.shared.own_values import Fingerprints, Part, digest, fingerprints, rival
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, former_key, shared_entry
 
 EDITS_PREFIX: Final = b"edited "
@@ -32,12 +32,11 @@ _SET_PARTS: Final = "="
 Without any parts, it only shows that a history is being kept for the entry.
 """
 _FURTHER: Final = (f"{Part.PASSWORDS}x", f"{Part.PASSWORDS}y")
-"""Permissions that have aliases are listed by the oldest one, and by their other fingerprints after these
-prefixes. Release 1.3 knows only the first, and 1.2 neither. They count such items as the oldest passwords,
-which take none of their places for permissions.
+"""A history that release 1.3 or 1.4 has stored may list the same permissions by several fingerprints
+(earlier_rules.py). All but the first have one of these prefixes.
 """
 _KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 32, **dict.fromkeys(_FURTHER, 16), Part.ENABLED: 2}
-"""A stored history may list its exact fingerprints without the prefix, so 16 values can take 32 places."""
+"""How many fingerprints with each prefix a history keeps."""
 
 
 def edits_key(node_id: str) -> Key:
@@ -74,13 +73,6 @@ def was_adopted_from(content: Content, key: Key, old_version: int, node_id: str)
     )
 
 
-def replaced_key(key: Key) -> Key:
-    """Returns the key of the history in release 1.0's format. That has only one fingerprint: of the whole
-    value in the configuration of the last change's author.
-    """
-    return Kind.INTERNAL, b"replaced %d %b" % key
-
-
 def former(content: Content, key: Key) -> list[str]:
     """Returns the fingerprints of an entry's replaced parts, newest first."""
     return [each[2:] if each.startswith(_FURTHER) else each for each in _stored(content, key)]
@@ -88,12 +80,6 @@ def former(content: Content, key: Key) -> list[str]:
 
 def _stored(content: Content, key: Key) -> list[str]:
     return (content.get(*former_key(key)).value or b"").decode(errors="replace").split()
-
-
-def was_replaced_whole(content: Content, key: Key, whole: str) -> bool:
-    """Whether release 1.0's history has this value, and no record says which of its parts were replaced."""
-    replaced, by_part = content.get(*replaced_key(key)), content.get(*former_key(key))
-    return replaced.value == whole.encode() and not (by_part.value and by_part.version >= replaced.version)
 
 
 class Replacement(NamedTuple):
@@ -111,8 +97,6 @@ class Replacement(NamedTuple):
     """Whether the author's configuration has the entry."""
     is_adopted: bool
     """Whether the change shares an edit that all members have."""
-    aliases: Aliases
-    """The fingerprints by which an earlier release recognizes the replaced parts after a downgrade."""
 
 
 def history_entry(content: Content, change: Replacement) -> dict[Key, bytes | None]:
@@ -156,8 +140,7 @@ def _replaced(change: Replacement, old: Fingerprints, untouched: set[Part]) -> l
     replaced = [one for part, items in earlier if items != new.get(part) for one in items if one not in valid]
     if (Part.PASSWORDS, []) in earlier and new.get(Part.PASSWORDS):
         replaced.append(NO_PASSWORDS)
-    forms = ([*change.aliases.get(each, ()), each] for each in replaced)
-    return [prefix + one for each in forms for prefix, one in zip(("", *_FURTHER), each, strict=False)]
+    return replaced
 
 
 def _prefix(item: str) -> str:

@@ -272,7 +272,7 @@ class SharedManager:
 
     def _save(self) -> None:
         if self._content.version and self._precedence.tracker.has_history:
-            self._precedence.save(self._core.shared.content, self._saved)
+            self._precedence.file.save(self._saved)
 
     def _saved(self, error: Exception | None) -> None:
         if error and not self._is_unsaved:
@@ -422,6 +422,6 @@ class SharedManager:
             password_rule(password)
         ]:
             changed[REQUIREPASS] = password
-        self._precedence.saved(kinds, changed, self._server.users)
+        self._precedence.saved(kinds, changed)
         self._save()
         self._precedence.file.wait(_FINAL_SAVE_MS)

@@ -1,24 +1,21 @@
 """The file nodes.conf.own, in which a node remembers when the values of its configuration were written.
 
 It is JSON with mode 0600. It has the fingerprints and dates of the values that the node has loaded, and of
-those that it last saw in its files. It also has the fields that releases 1.0 and 1.3 need after a downgrade.
-If the file is damaged, the node acts as if it had started with an empty disk.
+those that it last saw in its files. If the file is damaged, the node acts as if it had started with an
+empty disk.
 """
 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any
 
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.own_state import Dated, Dates
 from starling.cluster.node.shared.own_values import Part
 from starling.cluster.node.world import World
-
-_PERMISSIONS: Final = re.compile(f"{Part.VALUE}[0-9a-f]{{12}}")
 
 
 def _encode(dates: Dates) -> list[Any]:
@@ -62,9 +59,7 @@ class OwnFile:
         self.outdated_aof: int | None = None
         """The sequence number of the AOF's base file when the AOF was last seen switched off."""
         self.whole: dict[str, tuple[int, bool]] = {}
-        """Release 1.0's dates of whole values, with 0 for OUTDATED. They are kept up for a downgrade."""
-        self.in_1_3: dict[str, str] = {}
-        """Release 1.3's fingerprints of permissions, where they differ."""
+        """Release 1.0's dates of whole values, with 0 for OUTDATED."""
         self.has_new_dates = True
         """Whether the dates must be encoded again, which takes long for thousands of users."""
         self._dates = ""
@@ -80,12 +75,14 @@ class OwnFile:
         if data := self._world.files.read(self._path):
             stored = json.loads(data)
             self.outdated_aof = stored["outdated-aof"]
-            self.whole = {name: (int(each[0]), each[1]) for name, each in stored["values"].items()}
             self.is_from_1_0 = "loaded" not in stored
-            if not self.is_from_1_0:
+            if self.is_from_1_0:
+                self.whole = {name: (int(each[0]), each[1]) for name, each in stored["values"].items()}
+            else:
                 self.version, self.all_channels = int(stored["version"]), bool(stored["all-channels"])
                 self.was_readable, self.own_libraries = stored["readable"], dict(stored["libraries"])
-                dates, self.in_1_3 = stored.get("as-written", stored), dict(stored.get("in-1.3", {}))
+                # If release 1.4 has added this field, the outer ones have the fingerprints of 1.3.
+                dates = stored.get("as-written", stored)
                 self.loaded, self.written = _decode(dates["loaded"]), _decode(dates["written"])
                 self.overwritten = {name: dict(each) for name, each in dates["overwritten"].items()}
             self._saved = data
@@ -109,18 +106,8 @@ class OwnFile:
                 self._saved = b""
 
     def _encode_dates(self) -> str:
-        """The fields that release 1.3 reads have its fingerprints, so that it sees no edit after a downgrade.
-        If ours differ, they are in further fields, which that release drops when it saves the file.
-        """
         loaded, written = _encode(self.loaded), _encode(self.written)
-        dates = {"loaded": loaded, "written": written, "overwritten": self.overwritten}
-        text, more = json.dumps(dates), dict[str, object](values=self.whole)
-        used = _PERMISSIONS.findall(text) if self.in_1_3 else ()
-        self.in_1_3 = {each: self.in_1_3[each] for each in used if each in self.in_1_3}
-        if self.in_1_3:
-            text = _PERMISSIONS.sub(lambda each: self.in_1_3.get(each[0], each[0]), text)
-            more |= {"as-written": dates, "in-1.3": self.in_1_3}
-        return f"{text[:-1]}, {json.dumps(more)[1:]}"
+        return json.dumps({"loaded": loaded, "written": written, "overwritten": self.overwritten})
 
     def save(self, done: Callable[[Exception | None], None]) -> None:
         """Writes the file in the background and calls `done`, unless it is up to date or being written."""
@@ -130,7 +117,7 @@ class OwnFile:
             self._dates, self.has_new_dates = self._encode_dates(), False
         stored: dict[str, object] = {
             "outdated-aof": self.outdated_aof,
-            "names": [],  # Release 1.0 requires the key.
+            "values": {},  # Release 1.4 requires the key.
             "all-channels": self.all_channels,
             "version": self.version,
             "readable": self.was_readable,

@@ -5,14 +5,13 @@ An edit of a user's permissions must not bring back the old password or the `on`
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from enum import StrEnum
 from functools import lru_cache
 from hashlib import sha256
 from typing import Final, TypeAlias
 
 from starling.cluster.core.data.shared_content import Key, Kind
-from starling.cluster.node.shared.earlier_rules import as_in_1_2, as_in_1_3
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
@@ -37,8 +36,6 @@ class Part(StrEnum):
 
 Parts: TypeAlias = dict[Part, list[bytes]]
 Fingerprints: TypeAlias = dict[Part, list[str]]
-Aliases: TypeAlias = Mapping[str, list[str]]
-"""By fingerprint, those that earlier releases have for the same permissions, oldest release first."""
 
 
 def rival(key: Key) -> Key:
@@ -91,48 +88,9 @@ def fingerprints(key: Key, value: bytes | None) -> Fingerprints:
     return {part: sorted(fingerprint(part, item) for item in items) for part, items in found}
 
 
-def _of_permissions(rules: bytes) -> str:
-    return fingerprints(DEFAULT_USER, rules)[Part.VALUE][0]
-
-
-def fingerprints_in_1_3(users: Iterable[bytes]) -> dict[str, str]:
-    """Maps the fingerprints of these users' permissions to those of release 1.3, where they differ."""
-    pairs = ((each, as_in_1_3(each)) for each in users)
-    return {_of_permissions(each): _of_permissions(old) for each, old in pairs if old != each}
-
-
-def earlier_aliases(key: Key, values: Iterable[bytes | None], shared: bytes | None) -> Aliases:
-    """Maps the fingerprints of a user's permissions to the other ones that releases 1.2 and 1.3 compute.
-
-    Without them, an unchanged line would look edited after an upgrade or a downgrade. A release gives no
-    alias to a value that it cannot tell from the `shared` one, because an edit of only the rules that it
-    drops must apply.
-    """
-    found: dict[str, list[str]] = {}
-    for value in values:
-        if key[0] == Kind.USER and value and as_in_1_2(value) != value:
-            aliases = (
-                _of_permissions(read(value))
-                for read in (as_in_1_2, as_in_1_3)
-                if read(value) != value
-                and not (shared and _of_permissions(read(shared)) == _of_permissions(read(value)))
-            )
-            found[_of_permissions(value)] = [*dict.fromkeys(aliases)]
-    return found
-
-
 def digest(key: Key, value: bytes | None) -> str:
     """Returns the fingerprint of a value with all its parts, by which members compare their edits."""
     return sha256(b"%d %b %b" % (*key, value or b"")).hexdigest()[:24]
-
-
-def whole_fingerprint(key: Key, values: Mapping[Key, bytes | None]) -> str:
-    """Returns the digest() that release 1.0 computes, which knows no other kind of fingerprint."""
-    value = values.get(key) or b""
-    if key == DEFAULT_USER and (password := values.get(REQUIREPASS)) is not None:
-        implied = password_rule(password)
-        value = with_credentials(value, [rule for rule in credentials(value) if rule != implied])
-    return digest(key, as_in_1_2(value) if key[0] == Kind.USER else value)
 
 
 def directive_values(options: ServerOptions) -> dict[Key, bytes]:

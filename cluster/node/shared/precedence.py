@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared import decision, default_user, outdating
 from starling.cluster.node.shared.adoption import MemberIds, choose, own_edits, updated_lists
+from starling.cluster.node.shared.earlier_rules import replaced_key
 from starling.cluster.node.shared.edits import EditTracker
-from starling.cluster.node.shared.history import ADOPTED, Replacement, history_entry, replaced_key
+from starling.cluster.node.shared.history import ADOPTED, Replacement, history_entry
 from starling.cluster.node.shared.own_file import OwnFile
-from starling.cluster.node.shared.own_state import version_of
 from starling.cluster.node.shared.own_values import (
     directive_values,
     fingerprints,
     parts_set_by,
     stated_directives,
-    whole_fingerprint,
 )
 from starling.cluster.node.world import World
 from starling.cluster.server.shared.draft import Draft
@@ -48,8 +47,6 @@ class Precedence:
             self.file.all_channels = options.acl_pubsub_default == "allchannels"
         self.own = directive_values(options)
         self.tracker = EditTracker(world, self.file, sources, content, self.own)
-        self._saved: dict[Key, str] = {}
-        """The whole fingerprints of what the node has written to its files."""
         stated = stated_directives(options if sources is None else sources.started)
         self._log_missing(content, self.tracker.start(Kind.DIRECTIVE, stated))
 
@@ -81,31 +78,14 @@ class Precedence:
         is_written = any(map(default_user.has_passwords, written))
         return is_written or credentials(self.own[DEFAULT_USER]) != [b"nopass"]
 
-    def save(self, content: Content, done: Callable[[Exception | None], None]) -> None:
-        if self.file.has_new_dates and not self.file.is_saving:
-            self._date_whole_values(content)
-        self.file.save(done)
-
-    def _date_whole_values(self, content: Content) -> None:
-        edits = decision.edits(self.tracker.state, content)
-        self.file.whole = dict.fromkeys(self._saved.values(), (0, False)) | {
-            whole_fingerprint(key, self.own): (version_of(content, key), True)
-            if key in edits and self.wanted(content, key) == self.own.get(key)
-            else (0, False)
-            for key in self.file.loaded
-        }
-
-    def saved(self, kinds: list[Kind], changed: dict[Key, bytes | None], users: Users) -> None:
+    def saved(self, kinds: list[Kind], changed: dict[Key, bytes | None]) -> None:
         """Called when the node has written its files. Its `changed` values become edits."""
         for key in self.tracker.saved(kinds, changed):
             if (value := changed[key]) is None:
                 self.own.pop(key, None)
             else:
                 self.own[key] = value
-        found, self.file.has_new_dates = self.tracker.configuration, True
-        values = directive_values(self._options if found is None else found.options) | user_values(users)
-        self._saved = {key: each for key, each in self._saved.items() if key[0] not in kinds}
-        self._saved |= {key: whole_fingerprint(key, values) for key in values if key[0] in kinds}
+        self.file.has_new_dates = True
 
     def wanted(self, content: Content, key: Key) -> bytes | None:
         return decision.wanted(self.tracker.state, content, key)
@@ -132,17 +112,13 @@ class Precedence:
         """Adds to the history what the draft's value for `key` replaces."""
         own, is_adopted = self.tracker.state, ADOPTED in draft.written
         for each in default_user.sources(key):
-            is_loaded = each in own.loaded and each in own.values
-            whole = whole_fingerprint(each, own.values).encode() if is_loaded else None
-            if draft.content.get(*replaced_key(each)).value != whole:
-                draft.written[replaced_key(each)] = whole
+            if draft.content.get(*replaced_key(each)).value is not None:
+                draft.written[replaced_key(each)] = None  # The history that is written below supersedes it.
         new, current = fingerprints(key, draft.written[key]), fingerprints(key, in_force)
         earlier = [*outdating.replaced_on_author(own, key, current, new, is_adopted=is_adopted)]
         set_parts = outdating.overridden(own, key, current).union(
             *map(parts_set_by, draft.rules.get(key, ()))
         )
         is_stated = key == DEFAULT_USER or (key in own.written and key in own.values)
-        values = in_force, draft.content.get(*key).value, own.values.get(key)
-        aliases = self.tracker.aliases(key, draft.written[key], *values)
-        change = Replacement(key, new, current, earlier, set_parts, is_stated, is_adopted, aliases)
+        change = Replacement(key, new, current, earlier, set_parts, is_stated, is_adopted)
         draft.written |= history_entry(draft.content, change)
