@@ -5,8 +5,8 @@ and digest of every bucket, or a *listing*, with the digest of every key in some
 
 1. The tool prepares the primary and its replicas with a random token.
 2. Between two requests, the primary forks and appends `REPLCONF capa data-check:TOKEN:TIME` to the
-   replication stream. Redis and older releases ignore this marker. It is not written to the AOF, and does not
-   count as a write.
+   replication stream. Redis ignores this marker. It is not written to the AOF, and does not count as a
+   write.
 3. A replica that was given the token forks when it has applied exactly the commands before the marker.
 4. Each child spreads its keys over 16,384 buckets by a hash of database and name, and returns a key count and
    a 64-bit digest per bucket: 192 kB in all. It skips what had expired at `TIME`, so the nodes' clocks need

@@ -1,6 +1,6 @@
 """Errors and reasons that reach another process as free text, where they must be recognized.
 
-The sender may be an earlier release, Redis or Valkey, so the wording must not change.
+The sender may be another release, Redis or Valkey, so the wording must not change.
 """
 
 from __future__ import annotations

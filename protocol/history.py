@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from starling.protocol.position import Ancestors, Position, parse_position
 
 OFFER_CAPABILITY: Final = b"history:"
-"""Starts the `REPLCONF capa` argument with an Offer. Other servers and earlier releases ignore it."""
+"""Starts the `REPLCONF capa` argument with an Offer. Other servers ignore it."""
 TOKEN_FIELD: Final = b"repl-token"
 FIRST_TOKEN: Final = b"0"
 """The token before any change outside the stream. It is assumed for a peer that has no tokens."""

@@ -27,10 +27,11 @@ Ancestors: TypeAlias = tuple[tuple[str, int], ...]
 """Earlier replication ids, newest first, each with the offset at which the next id replaced it."""
 
 _PART = re.compile(rb"([0-9a-f]{40}):(-1|[0-9]{1,18})")
-_STATES_OF_EARLIER_RELEASES = {
+_STATE_BY_FLAGS = {
     (each.is_complete, each.is_flawed): each
     for each in (DataState.TORN, DataState.SUSPECT, DataState.DIVERGED, DataState.BEHIND)
 }
+"""Stands in for a state that a later release adds, by whether it is complete and whether it is flawed."""
 
 
 @value
@@ -79,8 +80,8 @@ class DataReport:
 
     `position` has its replication ids and offsets. `is_durable` is True with `appendfsync always`, and is not
     sent to other nodes. If a replica's data comes from another node than its primary, `rival_epoch` is the
-    config epoch of that node. `primary_epoch` is that of its primary, as far as the replica knows. Release
-    1.0 sends neither. Releases up to 1.1 send only whether the `state` is complete and whether it is flawed.
+    config epoch of that node. `primary_epoch` is that of its primary, as far as the replica knows. It is
+    None in a report that no replica has sent.
     """
 
     position: Position
@@ -91,9 +92,9 @@ class DataReport:
     primary_epoch: int | None = None
 
     def encode(self) -> bytes:
-        numbers = [self.content, self.state.is_complete, self.state.is_flawed, self.rival_epoch]
-        if self.primary_epoch is not None:
-            numbers += self.primary_epoch, self.state
+        state = self.state
+        epochs = self.rival_epoch, self.primary_epoch or 0
+        numbers = self.content, state.is_complete, state.is_flawed, *epochs, state
         return b" ".join((self.position.encode(), *(b"%d" % each for each in numbers)))
 
 
@@ -103,13 +104,13 @@ def parse_report(text: bytes) -> DataReport | None:
     Extra fields are ignored, for forward compatibility.
     """
     fields = text.split(b" ")
-    if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
+    if len(fields) < 7 or fields[1] not in (b"0", b"1", b"2"):
         return None
     position, content = parse_position(fields[0]), Content(int(fields[1]))
     rival, primary, number = (
-        int(each) if each.isdigit() and len(each) <= 20 else None for each in [*fields, b"", b"", b""][4:7]
+        int(each) if each.isdigit() and len(each) <= 20 else None for each in fields[4:7]
     )
-    inferred = _STATES_OF_EARLIER_RELEASES[fields[2] == b"1", fields[3] == b"1"]
+    inferred = _STATE_BY_FLAGS[fields[2] == b"1", fields[3] == b"1"]
     state = next((each for each in DataState if each == number), inferred)
     return DataReport(position, content, state, rival_epoch=rival or 0, primary_epoch=primary)
 

@@ -1,8 +1,8 @@
 """Records that replicate and persist slot migration state, in the replication stream, the AOF and RDB files.
 
-A record travels as `REPLCONF capa slot-state:<JSON>`. Redis, Valkey and older releases of Starling ignore a
-capability that they do not know, so they can still replicate from this node and load its files. An RDB file
-has one record with the whole state in the auxiliary field `slot-state`, which they ignore as well.
+A record travels as `REPLCONF capa slot-state:<JSON>`. Redis and Valkey ignore a capability that they do not
+know, so they can still replicate from this node and load its files. An RDB file has one record with the whole
+state in the auxiliary field `slot-state`, which they ignore as well.
 
 The JSON object may have these members; unknown ones are ignored:
 

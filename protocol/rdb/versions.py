@@ -15,7 +15,7 @@ from typing import Final
 from starling.protocol.rdb.errors import CorruptPayload, UnsupportedPayload
 
 STARLING: Final = 0
-"""Selects version 10 as it is written for another Starling node of any release. It appears in no header."""
+"""Selects version 10 as it is written for another Starling node. It appears in no header."""
 REDIS_7_0: Final = 10
 REDIS_7_2: Final = 11
 """Adds set listpacks and the active time of stream consumers. Valkey 7.2 and 8 have this version too."""

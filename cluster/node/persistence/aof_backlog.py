@@ -1,7 +1,7 @@
 """The AOF as a second replication backlog: where its checkpoints are, and which old files must stay for it.
 
 A rewrite makes the incremental file obsolete, but a replica may still lack its writes. The file then stays in
-the manifest as a history file, which Redis and earlier releases delete at startup.
+the manifest as a history file, which Redis deletes at startup.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ The StatefulSet controller replaces pods from the highest ordinal down, and wait
 With `podManagementPolicy: Parallel` it ignores unready pods of lower ordinal. A shard with one live copy is
 therefore safe only if a pod of higher ordinal becomes its second copy first.
 
-This script is part of the chart, so that it also works with the image of an earlier release.
+This script is part of the chart, so that it does not depend on the version of the image.
 """
 
 import json

@@ -6,7 +6,7 @@ Usage: passwords.py add|retire HOST PORT [TLS_FOLDER]
 `retire` runs afterwards, and also removes the passwords that the Secret has lost. A Job cannot see earlier
 Secrets, so a disabled ACL user lists the chart's passwords while there are several. Others are never removed.
 
-This script is part of the chart, so that it also works with the image of an earlier release.
+This script is part of the chart, so that it does not depend on the version of the image.
 """
 
 import hashlib

@@ -62,12 +62,12 @@ app.kubernetes.io/component: node
 {{- .Values.auth.existingSecret | default (include "starling.name" .) -}}
 {{- end -}}
 
-{{/* Empty only if auth.enabled is false. The value is missing after --reuse-values from an earlier chart. */}}
+{{/* Empty only if auth.enabled is false. --reuse-values adds no new default, so the value can be missing. */}}
 {{- define "starling.hasPassword" -}}
 {{- if ne (toString .Values.auth.enabled) "false" }}yes{{ end -}}
 {{- end -}}
 
-{{/* Empty unless archive.enabled is true. The values are missing after --reuse-values from an earlier chart. */}}
+{{/* Empty unless archive.enabled is true. --reuse-values adds no new default, so it can be missing. */}}
 {{- define "starling.archives" -}}
 {{- if get (.Values.archive | default dict) "enabled" }}yes{{ end -}}
 {{- end -}}

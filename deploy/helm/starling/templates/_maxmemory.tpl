@@ -7,7 +7,7 @@ The value is "budget" for a release that was installed with memoryBudget, and "y
 {{- $name := include "starling.name" . -}}
 {{- $namespace := .Release.Namespace -}}
 {{- if include "starling.memoryLimit" . | and .Release.IsInstall (kindIs "invalid" .Values.config.maxmemory) -}}
-  {{- /* To `helm template` every release is new. Its lookups are empty, and it keeps chart 1.0's defaults. */ -}}
+  {{- /* To `helm template` every release is new. Its lookups are empty, so it gets no budget by default. */ -}}
   {{- $seesCluster := false -}}
   {{- if or .Values.auth.existingSecret (not (kindIs "bool" .Values.memoryBudget)) -}}
     {{- /* RBAC may forbid the list. Only a namespace that is yet to be created lacks this ConfigMap. */ -}}

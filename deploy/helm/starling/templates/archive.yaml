@@ -1,5 +1,5 @@
 {{- if include "starling.archives" . }}
-{{- /* After --reuse-values from an earlier chart, the defaults of values.yaml are missing. */}}
+{{- /* --reuse-values adds no new default, so those of values.yaml can be missing. */}}
 {{- $archive := .Values.archive }}
 {{- $name := printf "%s-archive" (include "starling.name" .) }}
 {{- $selector := include "starling.selector" . | fromYaml | merge (dict "app.kubernetes.io/component" "archive") }}

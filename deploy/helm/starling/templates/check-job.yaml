@@ -2,7 +2,7 @@
 Fails an upgrade before it is applied, if it would delete pods that hold data or stop a shard's last live copy.
 Argo CD starts no other sync while a hook runs, so this Job has a short timeout.
 
-The checkJob values are missing after --reuse-values from an earlier chart.
+The checkJob values can be missing: --reuse-values keeps the defaults of the install, through any number of upgrades.
 */}}
 {{- define "starling.checkTimeout" -}}
 {{- .Values.checkJob | default dict | dig "timeoutSeconds" 600 | int -}}
