@@ -14,7 +14,8 @@ pytestmark = pytest.mark.e2e
 OPTIONS = {"cluster-write-acks": "0", "requirepass": "retired"}
 FILE = (
     *("requirepass retired", "masterauth retired"),
-    *("user app on >retired ~* +@read", "user gone on >retired +ping"),
+    # Release 1.4 stores further fingerprints for permissions that name JSON or Bloom filter commands.
+    *("user app on >retired ~* +@read +json.set +bf.add", "user gone on >retired +ping"),
     *("slowlog-max-len 1", "acllog-max-len 1", "maxmemory-samples 1"),
 )
 CHANGES = (
@@ -92,12 +93,21 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
 
-        # After a downgrade, the old release must not take the values of a rewrite for edits.
+        # After a return, release 1.4 must not take the values of a rewrite for edits.
         port = cluster.ports[1]
         for password in ("retired", "current"):
             cluster.client(port).call("CONFIG", "REWRITE")
             cluster.client(port).call(
                 "CLUSTER", "SHARED", "ACL", "SETUSER", "added", "resetpass", f">{password}"
             )
+        cluster.client(port).call("CLUSTER", "SHARED", "ACL", "SETUSER", "app", "-bf.add")
+        users = cluster.client(port).call("ACL", "LIST")
         cluster.replace(port, upgrade=False)
+        check()
+
+        # Without its dates, it has only the history that this release wrote to see that a line is outdated.
+        cluster.terminate(port)
+        (cluster.node_dir(port).folder / "nodes.conf.own").unlink()
+        cluster.restart(port)
+        cluster.wait_until_ok(60)
         check()
