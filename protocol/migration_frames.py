@@ -29,11 +29,11 @@ class FrameKind(IntEnum):
     ALL_LIBRARIES = 8
     """The LIBRARY frames that follow are all that the source has. Only a self-managing cluster sends this."""
     SAVE = 9
-    """The target is to write what it has to disk. Only one with the SAVED_IMPORTS capability gets this."""
+    """The target is to write what it has to disk."""
     EARLY_WRITES = 10
     """A COMMANDS frame that belongs right after SNAPSHOT_END. Only a target that offers a buffer gets it."""
     INDEXES = 11
-    """The payload has the definitions of the search indexes. It needs the SEARCH capability."""
+    """The payload has the definitions of the search indexes."""
 
 
 class Frame(NamedTuple):

@@ -51,9 +51,9 @@ class Answer(NamedTuple):
     """Each slot that is leaving key by key, its target's node id, and the keys for which this answers."""
     error: bytes
     chunks: list[bytes]
-    statistics: bytes = b""
-    """If they were WANTED and the query needs them, they come instead of the chunks."""
     """The shard's part of the result, in the command's own format."""
+    statistics: bytes
+    """If they were WANTED and the query needs them, they come instead of the chunks."""
 
 
 @lru_cache(128)
