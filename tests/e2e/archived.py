@@ -15,7 +15,6 @@ from types import SimpleNamespace
 from typing import Any, BinaryIO, Self
 from unittest.mock import patch
 
-from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Node
 from starling.tools.archive.survey import Survey
@@ -117,7 +116,7 @@ class Archive:
         data = self.restored(point, shares) if data is None else data
         starts = [(each.slots, _start_ms(catalog, each.shard.read_ms)) for each in shares]
         for key in {*data, *self.history.writes}:
-            start_ms = min(start for slots, start in starts if slotset.contains(slots, key_slot(key[1])))
+            start_ms = min(start for slots, start in starts if key_slot(key[1]) in slots)
             if data.get(key) not in (possible := self.history.possible(key, start_ms, point.time_ms + 1)):
                 found.append(f"point {point.number}: {key} is {data.get(key)}, and none of {possible[:4]}")
         moving = {slot for each in shares for slot in each.arriving}

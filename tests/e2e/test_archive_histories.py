@@ -9,7 +9,6 @@ from dataclasses import replace
 
 import pytest
 
-from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Server
 from starling.tools.cli import main
@@ -197,7 +196,7 @@ def endure(cluster, archive, faults, rng):
 
 def kind_of(point):
     shares = choose_shares(point.shards)
-    if sum(each.shard.claim.bit_count() for each in shares) > sum(each.owned.bit_count() for each in shares):
+    if sum(len(each.shard.claim) for each in shares) > sum(len(each.owned) for each in shares):
         return "two claims"
     return "stale" if stale_slots(shares) else "moving" if any(each.arriving for each in shares) else "plain"
 
@@ -307,9 +306,9 @@ def test_a_planted_fault_in_the_choice_of_an_owner_is_found(half_moved, monkeypa
     owners = points.owners
 
     def importer_wins(shards):
-        shares, slot = owners(shards), slotset.from_slots([key_slot(b"{idle}")])
+        shares, slot = owners(shards), {key_slot(b"{idle}")}
         for each in shares:
-            each.owned = each.owned | slot if each.shard.state.importing else each.owned & ~slot
+            each.owned = each.owned | slot if each.shard.state.importing else each.owned - slot
         return shares
 
     monkeypatch.setattr(points, "owners", importer_wins)

@@ -22,6 +22,7 @@ from starling.tools.lib.health.slots import VIEWS_DIFFER
 from starling.tools.lib.health.writes import WRITES_AWAIT_SYNC
 from starling.tools.lib.members.form import all_met, meet_unknown, resolve
 from starling.tools.lib.migration.plan import Assignment, assign_roles
+from starling.tools.lib.nodes.slots import from_ranges
 from starling.tools.lib.nodes.topology import Member, known_ids, view
 
 TIMEOUT_S = 120.0
@@ -72,8 +73,8 @@ def _unless_unreachable(missing: Callable[[], str]) -> str:
         return str(error)
 
 
-def _planned_slots(role: Assignment) -> set[int]:
-    return set(range(role.slots[0], role.slots[1] + 1)) if role.slots else set()
+def _planned_slots(role: Assignment) -> frozenset[int]:
+    return from_ranges([role.slots] if role.slots else [])
 
 
 class _Nodes:

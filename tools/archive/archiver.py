@@ -22,7 +22,6 @@ from starling.tools.lib.archives.points import (
     NotRestorableError,
     ShardPoint,
     choose_shares,
-    show_slots,
     stale_slots,
 )
 from starling.tools.lib.archives.segments import Header
@@ -30,6 +29,7 @@ from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.client.connection import Address
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.slots import show_slots
 from starling.tools.lib.storage.locations import Location
 
 _SEGMENT_BYTES = 32 << 20
@@ -108,7 +108,7 @@ class Archiver:
         self._members = self._survey.members(states) or self._members
         shards, problem = self._read_point(states)
         time_ms = self._next_time_ms()
-        stale = 0 if problem else stale_slots(choose_shares(shards))
+        stale = frozenset() if problem else stale_slots(choose_shares(shards))
         self._explain(problem, stale)
         self._store_shared()
         is_due = self._last is None or time_ms - self._last.time_ms >= IDLE_MS or self._is_last
@@ -162,7 +162,7 @@ class Archiver:
         """Times must ascend with the segments, even if the clock is set back."""
         return max(now_ms(), self._last.time_ms + 1 if self._last else 0)
 
-    def _explain(self, problem: str, stale: int) -> None:
+    def _explain(self, problem: str, stale: frozenset[int]) -> None:
         cause = next((f" ({each})" for each in self._survey.errors.values()), "")
         text = f"the slots {show_slots(stale)} keep their last state{cause}" if stale else ""
         if self._is_starting(problem):
@@ -185,13 +185,13 @@ class Archiver:
             if data:
                 self._uploads.add(self._shared, data)
 
-    def _traits(self, shards: list[ShardPoint], problem: str, stale: int) -> tuple[object, ...]:
+    def _traits(self, shards: list[ShardPoint], problem: str, stale: frozenset[int]) -> tuple[object, ...]:
         return bool(problem), stale, self._shared, {each.snapshot for each in shards} - {None}
 
     def _follows(self, time_ms: int) -> bool:
         return self._last is not None and time_ms - self._current_until_ms <= self._last.tolerance_ms
 
-    def _is_unchanged(self, shards: list[ShardPoint], time_ms: int, stale: int) -> bool:
+    def _is_unchanged(self, shards: list[ShardPoint], time_ms: int, stale: frozenset[int]) -> bool:
         """Slots change hands and keys move only with writes to a stream."""
         if self._last is None or not self._follows(time_ms):
             return False
@@ -200,7 +200,9 @@ class Archiver:
         is_same &= all(each.stream_end <= each.state.offset for each in self._last.shards)
         return is_same and all(each.is_idle() for each in self._shards.streams)
 
-    def _store(self, shards: list[ShardPoint], time_ms: int, problem: str, stale: int = 0) -> None:
+    def _store(
+        self, shards: list[ShardPoint], time_ms: int, problem: str, stale: frozenset[int] = frozenset()
+    ) -> None:
         """Adds a segment with the streams up to the shards' offsets."""
         (shards, pieces), last = self._shards.take(shards), self._last
         header = Header(

@@ -84,7 +84,8 @@ class Shards:
             stream = self._find(each)
             each.snapshot = stream.snapshot
             shards[each.stream] = stream.last = each
-        won = sum(each.owned for each in owners([*shards.values()]) if not each.shard.is_stale)
+        shares = owners([*shards.values()]) if any(each.is_stale for each in shards.values()) else []
+        won = frozenset().union(*(each.owned for each in shares if not each.shard.is_stale))
         for name, each in list(shards.items()):
             if each.is_stale:
                 (stream := self._find(each)).lose(won)

@@ -9,12 +9,12 @@ from dataclasses import replace
 from threading import Condition, Event, Thread
 
 from starling.protocol.archiving import NodeState
-from starling.protocol.gossip import slotset
 from starling.tools.lib.archives.points import ShardPoint, Snapshot
 from starling.tools.lib.archives.segments import Piece
 from starling.tools.lib.bulk.reading.snapshot import Position, SnapshotConnection
 from starling.tools.lib.client.connection import Access, Address, UnreachableError, show
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.slots import from_ranges, ranges
 
 BUFFER_BYTES_MAX = 64 << 20
 """Beyond this, a stream is no longer read, and the node's output buffer limit applies."""
@@ -52,8 +52,9 @@ class Stream:
         """Whether a primary has this stream's history. A replica that has left its shard does not count."""
         if state.replication_id == self.replication_id:
             return True
-        has_shard = state.node_id == self.last.state.node_id or bool(self.last.claim & _claim(state))
-        return has_shard and state.earlier_id == self.replication_id
+        if state.earlier_id != self.replication_id:
+            return False
+        return state.node_id == self.last.state.node_id or bool(self.last.claim & from_ranges(state.slots))
 
     def connect(self, address: Address, state: NodeState, access: Access, archive: str) -> bool:
         """Returns False if the node no longer has the rest of the stream. Raises AdminError."""
@@ -133,14 +134,10 @@ class Stream:
         state = replace(self.last.state, replication_id=self.replication_id, offset=self._marked)
         return replace(self.last, state=state, is_stale=True, snapshot=self.snapshot)
 
-    def lose(self, slots: int) -> None:
+    def lose(self, slots: frozenset[int]) -> None:
         """Later owners have these slots, so this stream's keys of them must never fill a hole in a point."""
-        ranges = slotset.to_ranges(slotset.without(self.last.claim, slots))
-        self.last = replace(self.last, state=replace(self.last.state, slots=[[*each] for each in ranges]))
-
-
-def _claim(state: NodeState) -> int:
-    return slotset.from_ranges((first, last) for first, last in state.slots)
+        kept = [[*each] for each in ranges(self.last.claim - slots)]
+        self.last = replace(self.last, state=replace(self.last.state, slots=kept))
 
 
 def _deadline(address: Address) -> Callable[[], None]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from starling.tools.lib.archives import segments
 from starling.tools.lib.archives.catalog import BadObjectError, Catalog, Span, show_time
-from starling.tools.lib.archives.points import choose_shares, show_slots, stale_slots
+from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted, show_bytes
+from starling.tools.lib.nodes.slots import show_slots
 
 
 def timeline(catalog: Catalog) -> list[dict[str, str]]:

@@ -9,8 +9,8 @@ from starling.tools.importing.checks import BY_HAND
 from starling.tools.importing.source import Source, primary_of
 from starling.tools.lib.client.connection import Access, Address, info, show
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import ALL_SLOTS
 from starling.tools.lib.nodes.replicas import listed_replicas
+from starling.tools.lib.nodes.slots import ALL_SLOTS
 
 RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "

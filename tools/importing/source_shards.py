@@ -11,8 +11,8 @@ from starling.tools.lib.bulk.reading.feed import Feed
 from starling.tools.lib.client.connection import Access, Address, UnreachableError, info, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import ALL_SLOTS, Nodes
-from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.nodes.topology import known_ids
 
 RULES = "+info +psync +replconf +config +cluster|nodes +cluster|shards +function|list +acl|list"

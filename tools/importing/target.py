@@ -11,8 +11,9 @@ from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes import retry
-from starling.tools.lib.nodes.layout import ALL_SLOTS, Nodes, Shard
+from starling.tools.lib.nodes.layout import Nodes, Shard
 from starling.tools.lib.nodes.preflight import require_commands
+from starling.tools.lib.nodes.slots import ALL_SLOTS
 
 _COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
 

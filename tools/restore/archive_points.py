@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, show_time
-from starling.tools.lib.archives.points import choose_shares, show_slots
+from starling.tools.lib.archives.points import choose_shares
 from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.archives.segments import Header
 from starling.tools.lib.bulk.reading import shared_state
@@ -17,6 +17,7 @@ from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.lib.nodes.slots import show_slots
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage.locations import Location
 

@@ -29,10 +29,10 @@ from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.nodes import retry
-from starling.tools.lib.nodes.layout import ALL_SLOTS, Nodes
+from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import require_commands, require_size
 from starling.tools.lib.nodes.saving import await_save
-from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
 from starling.tools.lib.settings.state import USER, Entries, parse_values, read_shared

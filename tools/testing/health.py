@@ -13,7 +13,7 @@ from starling.tools.lib.health import settling
 from starling.tools.lib.health.findings import Finding
 from starling.tools.lib.health.reports import NodeReport
 from starling.tools.lib.nodes.replicas import missing
-from starling.tools.lib.nodes.slots import SLOT_COUNT, ranges, show_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, ranges, show_ranges
 from starling.tools.lib.nodes.topology import Member
 
 _RANGES_MAX = 3
@@ -38,7 +38,7 @@ def fetch_view(client: Client) -> NodeView:
     return NodeView({member.id: member for member in node.view}, node.view[0], next(problems, ""))
 
 
-def closed_slots(me: Member) -> set[int]:
+def closed_slots(me: Member) -> frozenset[int]:
     """Returns the node's slots that are not migrating. Only those accept a write to a new key without an ASK
     redirect.
     """
@@ -99,8 +99,8 @@ def health_problems(views: Sequence[NodeView]) -> str:
     for node_id, text in problems:
         found.setdefault(text, []).append(str(report.nodes[node_id].view[0].address[1]))
     lines = [f"{', '.join(ports)}: {text}" for text, ports in found.items()]
-    if missing := set(range(SLOT_COUNT)).difference(*(each.me.slots for each in views)):
-        some = [slot for first, last in ranges(missing)[:_RANGES_MAX] for slot in range(first, last + 1)]
+    if missing := ALL_SLOTS.difference(*(each.me.slots for each in views)):
+        some = from_ranges(ranges(missing)[:_RANGES_MAX])
         more = " and others" if len(some) < len(missing) else ""
         lines.append(f"{len(missing)} slots are not served: {show_ranges(some)}{more}")
     return "; ".join(lines)

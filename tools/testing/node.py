@@ -278,7 +278,7 @@ class Node:
             self._process.send_signal(number)
 
 
-def key_in(slots: set[int]) -> str:
+def key_in(slots: frozenset[int]) -> str:
     """Returns a key for test writes that hashes to one of these slots and is unlikely to be in use."""
     number = 0
     while key_slot(b"starling:probe:%d" % number) not in slots:

@@ -217,7 +217,7 @@ class RunningCluster:
         ports = {member.address[1] for member in members if primary_id in (member.id, member.primary_id)}
         return [other for other in self.nodes if other.port in ports]
 
-    def _served(self) -> list[tuple[Node, set[int]]]:
+    def _served(self) -> list[tuple[Node, frozenset[int]]]:
         """Returns each running primary with the slots that it serves.
 
         A primary that was failed over may not know it yet and still claim its old slots. So if two primaries
@@ -402,7 +402,7 @@ class RunningCluster:
         if unknown := [node for node in nodes if node not in self.nodes]:
             raise MisuseError(f"{unknown[0]} is not a node of this cluster: {_ports(self.nodes)}")
 
-    def _require_primary(self, node: Node) -> set[int]:
+    def _require_primary(self, node: Node) -> frozenset[int]:
         """Returns the node's slots. Raises MisuseError unless it is a running primary of this cluster."""
         self._require(node)
         if not node.is_running:

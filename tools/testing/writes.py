@@ -87,7 +87,7 @@ class Writes:
     def __init__(
         self,
         connect: Callable[[], RedisCluster],
-        shards: Sequence[set[int]],
+        shards: Sequence[frozenset[int]],
         wait_ok: Callable[[], None],
         interval_s: float = 0.0,
     ) -> None:
@@ -227,7 +227,7 @@ class Writes:
         client.close()
 
 
-def _keys_in(slots: set[int], name: str) -> list[str]:
+def _keys_in(slots: frozenset[int], name: str) -> list[str]:
     found: list[str] = []
     number = 0
     while len(found) < min(KEYS, len(slots)):

@@ -37,7 +37,7 @@ def unknown_node(seen: dict[str, NodeView]) -> None:
 
 
 def old_owner(seen: dict[str, NodeView]) -> None:
-    seen["c"].members["a"].slots.discard(5)
+    seen["c"].members["a"].slots -= {5}
 
 
 def other_slots(seen: dict[str, NodeView]) -> None:
@@ -48,7 +48,7 @@ def other_slots(seen: dict[str, NodeView]) -> None:
 
 def scattered_slots(seen: dict[str, NodeView]) -> None:
     for view in seen.values():
-        view.members["a"].slots.difference_update(range(0, 400, 2))
+        view.members["a"].slots -= {*range(0, 400, 2)}
 
 
 def old_role(seen: dict[str, NodeView]) -> None:

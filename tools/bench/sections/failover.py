@@ -45,7 +45,7 @@ def read(nodes: BenchCluster) -> list[Reading]:
     return [Reading(title, seconds, " s", id=row_id)]
 
 
-def seconds_until_write(fault: Callable[[], None], client: Client, slots: set[int]) -> float:
+def seconds_until_write(fault: Callable[[], None], client: Client, slots: frozenset[int]) -> float:
     """Injects the fault, and returns the time until the client's node accepts a write to one of the slots."""
     key = next(key for key in map(str, count()) if key_slot(key.encode()) in slots)
     fault()

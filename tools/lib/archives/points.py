@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from starling.protocol.archiving import NodeState
-from starling.protocol.gossip import slotset
-from starling.protocol.gossip.slotset import ALL_SLOTS, without
-
-_RANGES_SHOWN = 10
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +41,8 @@ class ShardPoint:
     """The replication id and offset up to which the stream is stored."""
 
     @property
-    def claim(self) -> int:
-        return slotset.from_ranges((first, last) for first, last in self.state.slots)
+    def claim(self) -> frozenset[int]:
+        return from_ranges(self.state.slots)
 
 
 @dataclass(slots=True)
@@ -52,13 +50,13 @@ class Share:
     """What a point takes from one shard."""
 
     shard: ShardPoint
-    owned: int
+    owned: frozenset[int]
     arriving: dict[int, ShardPoint] = field(default_factory=dict)
     """The source of each slot that is moving here key by key. That has the last word on its keys."""
 
     @property
-    def slots(self) -> int:
-        return self.owned | slotset.from_slots(self.arriving)
+    def slots(self) -> frozenset[int]:
+        return self.owned.union(self.arriving) if self.arriving else self.owned
 
 
 class NotRestorableError(Exception):
@@ -69,31 +67,34 @@ class NotRestorableError(Exception):
         self.unread = unread
 
 
-def show_slots(slots: int) -> str:
-    ranges = slotset.to_ranges(slots)
-    text = slotset.ranges_text(ranges[:_RANGES_SHOWN], ", ", is_short=True)
-    return text + " and others" * (len(ranges) > _RANGES_SHOWN)
-
-
 def owners(shards: Sequence[ShardPoint]) -> list[Share]:
     """As in the cluster, the claim with the highest config epoch wins. A stale one loses a tie."""
-    shares, left = [], ALL_SLOTS
-    for shard in sorted(shards, key=lambda each: (-each.state.config_epoch, each.is_stale, -each.read_ms)):
-        shares.append(Share(shard, shard.claim & left))
-        left = without(left, shard.claim)
-    return shares
+    ranked = sorted(shards, key=lambda each: (-each.state.config_epoch, each.is_stale, -each.read_ms))
+    claims = tuple(tuple(map(tuple, each.state.slots)) for each in ranked)
+    return [*map(Share, ranked, _won(claims))]
+
+
+@lru_cache(maxsize=4)
+def _won(claims: tuple[tuple[Sequence[int], ...], ...]) -> list[frozenset[int]]:
+    """Gives each slot to its first claim. This takes milliseconds, and claims rarely change."""
+    won, left = [], set(ALL_SLOTS)
+    for claim in claims:
+        won.append(from_ranges(claim) & left)
+        left -= won[-1]
+    return won
 
 
 def choose_shares(shards: Sequence[ShardPoint]) -> list[Share]:
     """Returns the shards with keys of the point, the owner of slot 0 first. Raises NotRestorableError."""
     shares = owners(shards)
-    if unowned := without(ALL_SLOTS, sum(each.owned for each in shares)):
+    if sum(len(each.owned) for each in shares) < len(ALL_SLOTS):
+        unowned = ALL_SLOTS.difference(*(each.owned for each in shares))
         raise NotRestorableError(f"no primary has answered for the slots {show_slots(unowned)}")
     unread = [target for source in shares for target in _add_targets(source, shares)]
     if unread:
         # A key that moved between the two readings would be in neither shard.
         raise NotRestorableError(f"slots are moving to {unread[0].address}, which was read too early", unread)
-    return sorted((each for each in shares if each.slots), key=lambda each: not each.owned & 1)
+    return sorted((each for each in shares if each.slots), key=lambda each: 0 not in each.owned)
 
 
 def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:
@@ -103,7 +104,7 @@ def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:
     if shard.is_stale:  # A move may have begun since it last answered.
         leaving = {slot: "" for each in shares for slot in each.shard.state.importing} | leaving
     for slot, target_id in leaving.items():
-        if not slotset.contains(source.owned, int(slot)):
+        if int(slot) not in source.owned:
             continue
         others = [each for each in shares if each is not source]
         targets = [each for each in others if slot in each.shard.state.importing]
@@ -117,8 +118,5 @@ def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:
     return unread
 
 
-def stale_slots(shares: Sequence[Share]) -> int:
-    stale = 0
-    for each in shares:
-        stale |= each.slots if each.shard.is_stale else 0
-    return stale
+def stale_slots(shares: Sequence[Share]) -> frozenset[int]:
+    return frozenset().union(*(each.slots for each in shares if each.shard.is_stale))

@@ -22,7 +22,6 @@ from redis.retry import Retry
 
 from starling.cluster.node.config.secret_sources import VARIABLES
 from starling.cluster.node.os.system import signal_on_parent_death
-from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.protocol.resp.primitives import encode_command
@@ -205,8 +204,7 @@ def restore_files(catalog: Catalog, point: Header, shares: Sequence[Share], fold
         for name in (_BASE, _STREAM):
             (folder / share.shard.stream / "aof" / name).unlink()
         path = (folder / share.shard.stream / "dump.rdb").rename(folder / f"{share.shard.stream}.rdb")
-        slots = frozenset(slotset.to_slots(share.slots))
-        files[share.shard.stream] = InputFile(RdbFile(path), owned=slots, has_indexes=not files)
+        files[share.shard.stream] = InputFile(RdbFile(path), owned=share.slots, has_indexes=not files)
     for share in shares:
         files[share.shard.stream].skipped = _left_to_sources(share, files)
     return [*files.values()]

@@ -8,7 +8,7 @@ from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport
 from starling.tools.lib.nodes.migrations import Outcome, SlotMigration, distinct
-from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, SLOT_COUNT, show_ranges
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Cluster, Member
 
 AGREEMENT = "[OK] All nodes agree about slots configuration."
@@ -72,13 +72,13 @@ class Views:
         first = next(slot_maps, None)
         return first is not None and all(each == first for each in slot_maps)
 
-    def _slot_map(self, view: Iterable[Member]) -> dict[str, set[int]]:
+    def _slot_map(self, view: Iterable[Member]) -> dict[str, frozenset[int]]:
         owned = {each.id: each.slots - self._moving if self._moving else each.slots for each in view}
         return {node_id: slots for node_id, slots in owned.items() if slots}
 
-    def uncovered(self) -> set[int]:
+    def uncovered(self) -> frozenset[int]:
         owned = (each.slots for each in self.members if "slave" not in each.flags)
-        return set(range(SLOT_COUNT)).difference(self._moving, *owned)
+        return ALL_SLOTS.difference(self._moving, *owned)
 
     def opened(self) -> Iterator[tuple[Member, str, Collection[int]]]:
         for member in self.members:
@@ -100,7 +100,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     owners = [each for each in views.absent.values() if each.slots & uncovered]
     unassigned = uncovered.difference(*(each.slots for each in owners))
     if report.status.state == "founding":
-        unassigned = set()
+        unassigned = frozenset()
     if unassigned:
         command = fix if report.owners else "starling create HOST:PORT ..."
         yield SLOTS_UNASSIGNED.found((), describe_uncovered(unassigned), Remedy("Assign the slots", command))
@@ -137,5 +137,5 @@ def describe_open(slots: Iterable[int]) -> str:
     return f"[WARNING] The following slots are open: {','.join(map(str, sorted(slots)))}."
 
 
-def describe_uncovered(slots: set[int]) -> str:
+def describe_uncovered(slots: frozenset[int]) -> str:
     return f"Not all {SLOT_COUNT} slots are covered by nodes: {show_ranges(slots)}"

@@ -100,7 +100,7 @@ class AtomicTransfer:
             raise UnsupportedError(f"{source.title} and {target.title} have no atomic migration in common")
         client = source_client if dialect is Dialect.VALKEY else target_client
         used_bytes = 0 if dialect is Dialect.STARLING else _used_memory(target_client)
-        migration_id = self._resume(client, dialect, set(slots), source, target)
+        migration_id = self._resume(client, dialect, frozenset(slots), source, target)
         if not migration_id:
             self._show(Volume())
             migration_id = self._start(client, dialect, slots, target)
@@ -117,7 +117,7 @@ class AtomicTransfer:
         self._show(self.volume, slots)
 
     def _resume(
-        self, client: Client, dialect: Dialect, slots: set[int], source: Member, target: Member
+        self, client: Client, dialect: Dialect, slots: frozenset[int], source: Member, target: Member
     ) -> str:
         """Returns the id of an earlier attempt's migration if it is still running, and otherwise ""."""
         for member in (source, target):

@@ -22,7 +22,7 @@ class Move:
     target_id: str
 
 
-def take(sources: Mapping[str, set[int]], target_id: str, count: int) -> list[Move]:
+def take(sources: Mapping[str, frozenset[int]], target_id: str, count: int) -> list[Move]:
     """Plans moving `count` slots from the source nodes to the node `target_id`.
 
     Each source gives its lowest slots, in proportion to how many it owns. Raises AdminError if the sources
@@ -43,7 +43,7 @@ def take(sources: Mapping[str, set[int]], target_id: str, count: int) -> list[Mo
     ]
 
 
-def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list[Move]:
+def balance(owned: Mapping[str, frozenset[int]], weights: Mapping[str, float]) -> list[Move]:
     """Plans the moves that give each node a share of the slots proportional to its weight.
 
     Raises AdminError if all weights are 0.
@@ -64,7 +64,7 @@ def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list
 
 
 def balance_by_cost(
-    owned: Mapping[str, set[int]], weights: Mapping[str, float], costs: Mapping[int, float]
+    owned: Mapping[str, frozenset[int]], weights: Mapping[str, float], costs: Mapping[int, float]
 ) -> list[Move]:
     """Plans the moves that give each node a share of the total cost proportional to its weight. A slot's
     cost is its keys, memory or load.
@@ -89,7 +89,7 @@ class _CostBalancer:
     """
 
     def __init__(
-        self, owned: Mapping[str, set[int]], weights: Mapping[str, float], costs: Mapping[int, float]
+        self, owned: Mapping[str, frozenset[int]], weights: Mapping[str, float], costs: Mapping[int, float]
     ) -> None:
         self.moves: list[Move] = []
         self._costs = {slot: costs.get(slot, 0.0) for slots in owned.values() for slot in slots}

@@ -27,7 +27,7 @@ from starling.tools.lib.monitoring.hot import slot_loads
 from starling.tools.lib.nodes.migrations import cluster_migrations, common_dialect
 from starling.tools.lib.nodes.replicas import missing, shortage
 from starling.tools.lib.nodes.slot_usage import Volume, key_counts, memory_bytes, total
-from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 _SYNC_TIMEOUT_S = 60.0
@@ -69,7 +69,7 @@ def plan_rebalance(
     more than `threshold` percent of an average share, unless they drain a primary.
     """
     # Any running migration would change the shares that the plan starts from.
-    _require_no_migration(cluster, set(range(SLOT_COUNT)))
+    _require_no_migration(cluster, ALL_SLOTS)
     owned = {member.id: member.slots for member in cluster.primaries if member.id in weights}
     costs = _costs(cluster, by, duration_s)
     moves = balance(owned, weights) if by is Measure.SLOTS else balance_by_cost(owned, weights, costs)
@@ -106,7 +106,7 @@ def _show_shares(cluster: Cluster, by: Measure, costs: Mapping[int, float], move
         )
 
 
-def _require_no_migration(cluster: Cluster, slots: set[int]) -> None:
+def _require_no_migration(cluster: Cluster, slots: frozenset[int]) -> None:
     if running := [each for each in cluster_migrations(cluster) if each.slots & slots]:
         for each in running:
             say(tagged_lines(migration_finding(cluster, each))[0])
@@ -117,7 +117,7 @@ def run_moves(
     cluster: Cluster, moves: Sequence[Move], options: MoveOptions, confirm: Callable[[str], None]
 ) -> None:
     """Shows the plan and, unless this is a dry run, moves the slots once `confirm` has returned."""
-    _require_no_migration(cluster, {move.slot for move in moves})
+    _require_no_migration(cluster, frozenset(move.slot for move in moves))
     volumes = estimate_volumes(cluster, moves)
     by_keys = _show_plan(cluster, moves, volumes, options.method)
     targets = [cluster.find(target_id) for target_id in sorted({move.target_id for move in moves})]
@@ -148,7 +148,7 @@ def run_moves(
     except KeyboardInterrupt:
         print_error(f"starling: aborted. Run `starling check {show(cluster.entry)}` to see what is left.")
         raise
-    _require_owned(cluster, {move.slot for move in moves})
+    _require_owned(cluster, frozenset(move.slot for move in moves))
     say(f"[OK] {len(moves)} slots moved")
 
 
@@ -178,7 +178,7 @@ def _show_plan(
     return by_keys
 
 
-def _require_owned(cluster: Cluster, slots: set[int]) -> None:
+def _require_owned(cluster: Cluster, slots: frozenset[int]) -> None:
     """Waits until every moved slot has an owner, and raises AdminError on timeout.
 
     On Redis, if the receiving primary fails right after SETSLOT NODE, the replica that replaces it may never

@@ -249,8 +249,8 @@ class Transfer:
             # A source that learns by gossip that its last slots are gone becomes a replica of their owner.
             if not Refusal.SETSLOT_ON_REPLICA.matches(error) or not source.slots.issubset(slots):
                 raise
-        target.slots.update(slots)
-        source.slots.difference_update(slots)
+        target.slots = target.slots.union(slots)
+        source.slots = source.slots.difference(slots)
         self.work_done += len(slots)
         self._progress.add(slots=len(slots))
         for member in self._cluster.primaries:

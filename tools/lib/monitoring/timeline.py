@@ -17,9 +17,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from starling.protocol.gossip.slotset import ranges_text
 from starling.tools.lib.client.connection import as_dict
-from starling.tools.lib.nodes.slots import ranges
+from starling.tools.lib.nodes.slots import from_ranges, ranges, show_slots
 from starling.tools.lib.nodes.topology import with_names
 
 WIDTH = 80
@@ -102,10 +101,8 @@ def parse_observation(observer: str, reply: list[Any]) -> Observation:
     items = _plain(reply)
     fields = as_dict(items)
     bounds = fields.pop("slots", [])
-    slots = {
-        slot for first, last in zip(bounds[::2], bounds[1::2], strict=True) for slot in range(first, last + 1)
-    }
-    return Observation(observer, fields.pop("id"), fields, frozenset(slots))
+    slots = from_ranges(zip(bounds[::2], bounds[1::2], strict=True))
+    return Observation(observer, fields.pop("id"), fields, slots)
 
 
 def _plain(reply: Any) -> Any:
@@ -324,10 +321,7 @@ def _listed(items: list[str]) -> str:
 
 
 def _slots(slots: set[int]) -> str:
-    found = ranges(slots)
-    if len(found) > _LISTED:
-        return f"{len(slots)} slots"
-    return "slots " + ranges_text(found, ", ", is_short=True)
+    return f"{len(slots)} slots" if len(ranges(slots)) > _LISTED else f"slots {show_slots(slots)}"
 
 
 class EventFormatter:

@@ -29,10 +29,8 @@ from starling.tools.lib.nodes.identity import (
     lacks_cluster,
 )
 from starling.tools.lib.nodes.replicas import listed_replicas
-from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, SLOT_COUNT, show_ranges
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Member, parse_nodes
-
-ALL_SLOTS = frozenset(range(SLOT_COUNT))
 
 
 @dataclass
@@ -239,6 +237,4 @@ class Nodes:
             if each.primary_id == own.id and not each.flags & {*UNUSABLE_FLAGS, "fail?"}
         ]
         open_slots = frozenset((*own.migrating, *own.importing))
-        layout.shards.append(
-            Shard(own.address, frozenset(own.slots), replicas, own.id, own.epoch, open_slots)
-        )
+        layout.shards.append(Shard(own.address, own.slots, replicas, own.id, own.epoch, open_slots))

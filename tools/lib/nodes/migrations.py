@@ -12,7 +12,7 @@ from starling.tools.lib.client.connection import Arg, Client, ServerError, show
 from starling.tools.lib.client.refusals import Refusal, ignoring
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.retry import is_transient
-from starling.tools.lib.nodes.slots import SLOT_COUNT, ranges
+from starling.tools.lib.nodes.slots import from_ranges, parse_range, ranges
 from starling.tools.lib.nodes.topology import Cluster
 
 _REDIS_LIST = ("CLUSTER", "MIGRATION", "STATUS", "ALL")
@@ -64,8 +64,8 @@ class SlotMigration:
     total_bytes: int = 0
 
     @property
-    def slots(self) -> set[int]:
-        return {slot for first, last in self.ranges for slot in range(first, last + 1)}
+    def slots(self) -> frozenset[int]:
+        return from_ranges(self.ranges)
 
     @property
     def is_running(self) -> bool:
@@ -198,12 +198,5 @@ def _migration(entry: Sequence[Any]) -> SlotMigration:
     if outcome is Outcome.FAILED and fields["operation"] == "import" and fields["end_time"] == -1:
         outcome = Outcome.RETRYING
     counters = [int(fields.get(name, 0)) for name in ("sent_keys", "total_keys", "sent_bytes", "total_bytes")]
-    runs = tuple(_range(text) for text in slots.split())
+    runs = tuple(map(parse_range, slots.split()))
     return SlotMigration(migration_id, source_id, target_id, runs, fields["state"], outcome, error, *counters)
-
-
-def _range(text: str) -> tuple[int, int]:
-    first, _, last = text.partition("-")
-    if not 0 <= int(first) <= int(last or first) < SLOT_COUNT:
-        raise ValueError(f"bad slot range {text}")
-    return int(first), int(last or first)

@@ -1,12 +1,29 @@
-"""Converts sets of slots to ranges, and splits the slot space evenly."""
+"""A set of slots is a `frozenset[int]` in all tools. This converts it to and from ranges and text."""
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable
-from itertools import pairwise
+from collections.abc import Iterable, Sequence
+from itertools import chain, pairwise
+
+from starling.protocol.gossip.slotset import ranges_text
 
 SLOT_COUNT = 16384
+ALL_SLOTS = frozenset(range(SLOT_COUNT))
+_RANGES_SHOWN = 10
+
+
+def parse_range(text: str) -> tuple[int, int]:
+    """Parses a range such as `0-5460` or `7000`. Raises ValueError."""
+    first, _, last = text.partition("-")
+    if not 0 <= int(first) <= int(last or first) < SLOT_COUNT:
+        raise ValueError(f"bad slot range {text}")
+    return int(first), int(last or first)
+
+
+def from_ranges(runs: Iterable[Sequence[int]]) -> frozenset[int]:
+    """Returns the slots of inclusive (first, last) pairs."""
+    return frozenset(chain.from_iterable([range(first, last + 1) for first, last in runs]))
 
 
 def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
@@ -26,6 +43,13 @@ def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
 def show_ranges(slots: Iterable[int]) -> str:
     """Formats slots as redis-cli does, such as `[0-5460],[7000]`. An empty set gives ""."""
     return ",".join(f"[{first}-{last}]" if first != last else f"[{first}]" for first, last in ranges(slots))
+
+
+def show_slots(slots: Iterable[int]) -> str:
+    """Formats slots for a sentence, such as `0-5460, 7000`, and cuts a long list short."""
+    runs = ranges(slots)
+    text = ranges_text(runs[:_RANGES_SHOWN], ", ", is_short=True)
+    return f"{text} and others" if len(runs) > _RANGES_SHOWN else text
 
 
 def even_shares(count: int) -> list[tuple[int, int]]:

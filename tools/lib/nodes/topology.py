@@ -23,7 +23,7 @@ from starling.tools.lib.client.refusals import Refusal, not_a_cluster_node, sent
 from starling.tools.lib.client.waiting import loaded_cluster_text, when_loaded
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.nodes.busy import read_busy
-from starling.tools.lib.nodes.slots import SLOT_COUNT
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, parse_range
 
 UNUSABLE_FLAGS = {"fail", "noaddr", "handshake"}
 _CONDITIONS = {
@@ -48,7 +48,7 @@ class Member:
     flags: frozenset[str]
     primary_id: str | None
     epoch: int
-    slots: set[int] = field(default_factory=set)
+    slots: frozenset[int] = frozenset()
     migrating: dict[int, str] = field(default_factory=dict)
     importing: dict[int, str] = field(default_factory=dict)
     listed: Address = ("", 0)
@@ -112,7 +112,7 @@ def read_view(
         if not allows_standalone:
             raise AdminError(not_a_cluster_node(client)) from error
     flags = frozenset(("myself", "master", "standalone"))
-    return [Member(show(address), address, 0, flags, None, 0, set(range(SLOT_COUNT)), listed=address)]
+    return [Member(show(address), address, 0, flags, None, 0, ALL_SLOTS, listed=address)]
 
 
 def view(client: Client) -> list[Member]:
@@ -151,25 +151,15 @@ def _parse_line(columns: list[str], queried: Address) -> Member:
         flags=flags,
         primary_id=None if columns[3] == "-" else columns[3],
         epoch=int(columns[6]),
+        slots=from_ranges(parse_range(each) for each in columns[8:] if each[0] != "["),
         owes_pong=columns[4] != "0",
         listed=(host, int(port)),
     )
-    for column in columns[8:]:
-        _add_slots(member, column)
+    for mark in (each.strip("[]") for each in columns[8:] if each[0] == "["):
+        is_leaving = "->-" in mark
+        slot, _, other = mark.partition("->-" if is_leaving else "-<-")
+        (member.migrating if is_leaving else member.importing)[int(slot)] = other
     return member
-
-
-def _add_slots(member: Member, column: str) -> None:
-    if column.startswith("["):
-        slot, arrow, other = column.strip("[]").partition("->-")
-        if arrow:
-            member.migrating[int(slot)] = other
-            return
-        slot, _, other = column.strip("[]").partition("-<-")
-        member.importing[int(slot)] = other
-        return
-    first, _, last = column.partition("-")
-    member.slots.update(range(int(first), int(last or first) + 1))
 
 
 def known_ids(members: Iterable[Member]) -> set[str]:

@@ -485,8 +485,8 @@ class Script:
         state = "ok" if core.is_ok else "fail"
         if core.me.is_replica:
             return f"replica of {core.me.primary_id}, {state}"
-        ranges = [f"{first}-{last}" for first, last in core.queries.slot_ranges(core.me.node_id)]
-        return f"primary of {','.join(ranges) or 'nothing'} at {core.me.config_epoch}, {state}"
+        ranges = slotset.ranges_text(core.queries.slot_ranges(core.me.node_id), ",")
+        return f"primary of {ranges or 'nothing'} at {core.me.config_epoch}, {state}"
 
     def do_view(self, name: NodeName) -> None:
         core = self.cluster.core(name)

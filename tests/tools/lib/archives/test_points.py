@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from starling.protocol.archiving import NodeState
-from starling.protocol.gossip import slotset
 from starling.tools.lib.archives.points import NotRestorableError, ShardPoint, choose_shares, stale_slots
+from starling.tools.lib.nodes.slots import ranges
 
 SLOT, KEYS = 7, range(4)
 
@@ -68,7 +68,7 @@ class Model:
 def restored(shares, data):
     found = {}
     for share in sorted(shares, key=lambda each: SLOT not in each.arriving):
-        if slotset.contains(share.slots, SLOT):
+        if SLOT in share.slots:
             found |= data[share.shard.stream]
     return found
 
@@ -98,7 +98,7 @@ def test_a_stale_shard_keeps_the_slots_that_no_successor_has():
     shards = [shard("old", [(0, 16383)], 1, is_stale=True), shard("new", [(0, 9)], 1)]
     shares = choose_shares(shards)
     assert [each.shard.stream for each in shares] == ["new", "old"]
-    assert slotset.to_ranges(stale_slots(shares)) == ((10, 16383),)
+    assert ranges(stale_slots(shares)) == [(10, 16383)]
 
 
 def test_a_move_that_began_after_the_source_was_last_read_includes_the_target():

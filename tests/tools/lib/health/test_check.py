@@ -31,7 +31,7 @@ def test_open_slot_fails_the_check(fake) -> None:
 
 def test_disagreeing_nodes_fail_the_check() -> None:
     cluster = three_primaries().cluster(1)
-    cluster.views[cluster.members[0].id][1].slots.discard(6000)
+    cluster.views[cluster.members[0].id][1].slots -= {6000}
     health = check(cluster)
     assert not health.agreed
     assert "[ERR] Nodes don't agree about configuration!" in health.lines()

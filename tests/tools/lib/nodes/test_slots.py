@@ -1,9 +1,18 @@
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.tools.lib.nodes.slots import SLOT_COUNT, even_shares, ranges, show_ranges
+from starling.tools.lib.nodes.slots import (
+    SLOT_COUNT,
+    even_shares,
+    from_ranges,
+    parse_range,
+    ranges,
+    show_ranges,
+    show_slots,
+)
 
 
 def test_consecutive_slots_form_ranges() -> None:
@@ -14,7 +23,18 @@ def test_consecutive_slots_form_ranges() -> None:
 
 @given(st.sets(st.integers(0, SLOT_COUNT - 1), max_size=50))
 def test_ranges_round_trip(slots: set[int]) -> None:
-    assert {slot for first, last in ranges(slots) for slot in range(first, last + 1)} == slots
+    assert from_ranges(ranges(slots)) == slots
+
+
+def test_a_sentence_names_only_ten_ranges() -> None:
+    assert show_slots({1, 2, 3, 5}) == "1-3, 5"
+    assert show_slots(range(0, 22, 2)).endswith("16, 18 and others")
+
+
+@pytest.mark.parametrize("text", ["", "x", "5-4", "-1", "0-16384"])
+def test_an_invalid_range_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match=r"invalid literal|bad slot range"):
+        parse_range(text)
 
 
 def test_even_shares_match_redis_cli() -> None:

@@ -20,7 +20,7 @@ from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import ALL_SLOTS
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage import manifest
 from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
@@ -49,7 +49,7 @@ class InputFile:
         """The slots whose keys count. A shard may also hold outdated keys of slots that it does not own."""
         if self.entry is None:
             return ALL_SLOTS if self.owned is None else self.owned
-        return frozenset(slot for first, last in self.entry.slots for slot in range(first, last + 1))
+        return from_ranges(self.entry.slots)
 
     @property
     def lacks_aof_increments(self) -> bool:
