@@ -100,7 +100,7 @@ class ExistingCluster(RunningCluster):
 
 
 def _startup_of(client: Client, process: Process) -> Startup:
-    """Returns how a node was started. An older node cannot say, but `ps` shows its command line."""
+    """Returns how a node was started. Redis cannot say, but `ps` shows its command line."""
     try:
         _, arguments, _, directory, _, variables = client.call("CONFIG", "STARTUP")
     except ServerError:

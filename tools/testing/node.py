@@ -146,11 +146,6 @@ class Node:
         """Whether the node still has the port that it was created with."""
         return self.port == self.original_port
 
-    @property
-    def is_at_home(self) -> bool:
-        """Whether the node still has its original port. This is the old name of `has_original_port`."""
-        return self.has_original_port
-
     def kill(self) -> None:
         """Kills the process with SIGKILL, like a crash. Does nothing if it is already dead."""
         if self._is_alive():
@@ -253,12 +248,6 @@ class Node:
                     self.loss = Loss(key_in(closed_slots(me) or me.slots), had_replicas=bool(replicas))
                     others = [one.address for one in members.values() if one is not me]
                     Thread(target=self._watch, args=(self.loss, others), daemon=True).start()
-
-    def note_loss(self) -> None:
-        """Starts timing this node's failover. This is the old name of record_loss(), kept for
-        compatibility.
-        """
-        self.record_loss()
 
     def _watch(self, loss: Loss, others: Sequence[Address]) -> None:
         """Runs in a background thread: polls the other nodes until one serves this failed primary's slots,

@@ -93,13 +93,6 @@ class RunningCluster:
         return replace(self._access, login=(shared,)) if shared else self._access
 
     @property
-    def journal(self) -> EventLog:
-        """The log of injected faults and node events. This is the old name of `event_log`, kept for
-        compatibility.
-        """
-        return self.event_log
-
-    @property
     def is_unsharded(self) -> bool:
         return self.autopilot.status().shape.is_unsharded
 
@@ -329,12 +322,6 @@ class RunningCluster:
         raise AdminError(
             "there is no failover to wait for: no primary was killed, paused or cut off since the last one"
         )
-
-    def awaited(self) -> list[Node]:
-        """Returns the failed primaries whose failover has not been waited for. This is the old name of
-        pending_failovers().
-        """
-        return self.pending_failovers()
 
     def replaced(self) -> list[Node]:
         """Returns the primaries that were killed, paused or cut off since the last heal(), and whose slots

@@ -138,14 +138,6 @@ def test_wait_ok_error_names_the_health_problems(starling_cluster: Cluster) -> N
     assert not error_without(f"; paused: {other.port}")
 
 
-def test_old_names_remain_as_aliases(starling_cluster: Cluster) -> None:
-    assert starling_cluster.journal is starling_cluster.event_log
-    primary = starling_cluster.primary_of("a")
-    assert primary.is_at_home
-    primary.note_loss()
-    assert starling_cluster.awaited() == starling_cluster.pending_failovers() == [primary]
-
-
 def test_invalid_arguments_raise_value_error_and_change_nothing(starling_cluster: Cluster) -> None:
     cluster = starling_cluster
     source, target = (cluster.primary_of(key) for key in ("a", "b"))

@@ -15,10 +15,10 @@ from tests.support.platforms import needs_other_loopbacks
 pytest_plugins = ["pytester"]
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
-UNDOCUMENTED = {"start", "wait_until_serving", "end", "clear", "note_loss", "awaited", "close"}
+UNDOCUMENTED = {"start", "wait_until_serving", "end", "clear", "close"}
 UNDOCUMENTED |= {"entry", "shard_of", "has_open_slots", "undo_faults", "start_node", "join", "delete_data"}
 UNDOCUMENTED |= {"wait_agreed", "record_loss", "pending_failovers"}
-"""The test cluster's methods that the reference need not mention: internal helpers and old aliases."""
+"""The test cluster's methods that the reference need not mention: internal helpers."""
 
 TESTS = """
 import pytest

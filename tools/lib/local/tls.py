@@ -26,15 +26,6 @@ class TlsFiles:
     certificate: Path
     key: Path
 
-    @property
-    def authority(self) -> Path:
-        """An alias of `ca_file`, kept because starling.testing exposes this class as `Cluster.tls`."""
-        return self.ca_file
-
-    def words(self) -> list[str]:
-        """An alias of cli_args(), kept because starling.testing exposes this class as `Cluster.tls`."""
-        return self.cli_args()
-
     def options(self, port: int) -> dict[str, str]:
         """Returns the directives for a node that accepts only TLS, on the given port."""
         return {

@@ -19,9 +19,3 @@ def test_certificates_are_generated_once(tmp_path: Path) -> None:
     assert files.context().get_ca_certs()
     assert files.options(7001) | {"port": "0", "tls-port": "7001"} == files.options(7001)
     assert files.cli_args()[:3] == ["--tls", "--cacert", str(files.ca_file)]
-
-
-def test_old_names_remain_as_aliases(tmp_path: Path) -> None:
-    files = tls_files(tmp_path)
-    assert files.authority == files.ca_file
-    assert files.words() == files.cli_args()
