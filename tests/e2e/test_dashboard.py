@@ -130,7 +130,7 @@ def three_shards():
 
 def test_findings_make_the_header_and_an_open_remedy_survives_updates() -> None:
     nodes = three_shards()
-    nodes[0]["state"], nodes[3]["state"] = "silent", "no link"
+    nodes[0]["state"], nodes[3]["state"] = "no answer", "no link"
     outage = NO_SUCCESSOR.found(
         (), "<b>a</b> is down", Remedy("Give up", "starling fix", "all keys")
     ).as_json()

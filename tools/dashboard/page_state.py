@@ -99,8 +99,7 @@ class PageState:
                     "name": short[row.node],
                     "title": row.name,
                     "mention": names[row.id],
-                    # The feed keeps the values that it had in release 1.1.
-                    "state": row.state.replace("no answer", "silent").partition(" (")[0],
+                    "state": row.state,
                     "primary": members[row.id].primary_id,
                     "beside": self._beside(members[row.id], members),
                     "zone": row.zone,

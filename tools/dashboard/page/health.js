@@ -1,6 +1,6 @@
 // Says how to draw a node in each state. "" means that the node has not been polled yet.
 
-const DOWN = new Set(["FAIL", "PFAIL", "paused", "silent"]);
+const DOWN = new Set(["FAIL", "PFAIL", "paused", "no answer"]);
 
 /** Whether the node does not answer. A replica that has lost its primary ("no link") is not down. */
 export const isDown = node => DOWN.has(node.state);
