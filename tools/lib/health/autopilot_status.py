@@ -19,7 +19,7 @@ NODE_TIMEOUT_S = 3.0
 
 
 class UnsupportedError(AdminError):
-    """The server has no autopilot: it is Redis, Valkey, an earlier Starling, or not in cluster mode."""
+    """The server has no autopilot: it is Redis or Valkey, or not in cluster mode."""
 
 
 @dataclass(frozen=True)
@@ -202,7 +202,7 @@ class AutopilotStatus:
 
 
 def _as_problem(finding: Finding) -> dict[str, Any]:
-    """Returns exactly the fields that a problem had in release 1.1."""
+    """Returns an entry of `problems`, whose fields docs/reference/monitoring.md lists."""
     remedies = [
         {"action": each.action, "command": each.full_command, "may_lose": each.may_lose}
         for each in finding.remedies
@@ -221,7 +221,7 @@ def read_status(client: Client, *, with_members: bool = False) -> AutopilotStatu
             raise UnsupportedError(text) from error
         if Refusal.UNKNOWN_SUBCOMMAND.matches(error):
             raise UnsupportedError(
-                f"{show(client.address)} has no autopilot, which needs a current release of Starling; "
+                f"{show(client.address)} has no autopilot, which needs Starling; "
                 "`starling check` works with any cluster"
             ) from error
         raise

@@ -111,7 +111,7 @@ def _with_whole_default_user(entries: Iterable[FileEntry], files: FileStatus) ->
     secret = next((each for each in files.differences if each[:2] == (DIRECTIVE, "requirepass")), None)
     if user and user.configured and secret:
         rules = user.configured
-        if passwords(rules) == passwords(user.in_force):  # Release 1.2 repeats the passwords in force here.
+        if passwords(rules) == passwords(user.in_force):  # The rules do not reflect requirepass.
             rules = with_passwords(rules, ["#configured" if secret.configured else "nopass"])
         source = secret.source if user.source == "default" else user.source
         found[user[:2]] = user._replace(configured=rules, source=source, edited=user.edited or secret.edited)

@@ -14,7 +14,6 @@ from starling.tools.lib.health.reports import ClusterReport, NodeReport
 
 NO_FAILOVER = "has cluster-replica-no-failover or replica-priority 0"
 BUILDS_INDEXES = "is still building its search indexes"
-_LAG_MAX_S = 2
 _LAG_MAX_BYTES = 32 << 20
 """The offsets are read one by one, so some gap is normal. A successor must also close it in time."""
 
@@ -55,18 +54,9 @@ class Fitness:
             return reason
         if replica.link != "up":
             return "is still syncing" if replica.link == "syncing" else "has not synced with its primary"
-        listed = primary.fields.get("cluster_in_sync_ids")
-        is_listed = self._seems_in_sync(replica) if listed is None else replica.id in listed.split()
+        is_listed = replica.id in primary.fields.get("cluster_in_sync_ids", "").split()
         gap_bytes = primary.number("master_repl_offset") - node.number("slave_repl_offset")
         return "" if is_listed and gap_bytes <= _LAG_MAX_BYTES else "is not in sync"
-
-    def _seems_in_sync(self, replica: MemberStatus) -> bool:
-        """Release 1.1 lists its replicas only by address, so all the linked ones must be recent."""
-        primary = self.by_id[replica.primary]
-        node = self._report.of(primary)
-        recent = sum(each["state"] == "online" and int(each["lag"]) <= _LAG_MAX_S for each in node.links)
-        linked = sum(each.link == "up" for each in self._report.replicas(primary))
-        return recent >= linked and replica.in_sync is not False
 
     def why_not_successor(self, replica: MemberStatus) -> str:
         node = self._report.of(replica)
@@ -76,12 +66,9 @@ class Fitness:
             return reason
         if builds_indexes(node.fields):
             return BUILDS_INDEXES
-        assumed = "apply-error" if node.fields.get("slave_apply_status") == "err" else "ok"  # Release 1.1
-        if (status := node.fields.get("cluster_successor_status", assumed)) != "ok":
+        if (status := node.fields.get("cluster_successor_status", "unknown")) != "ok":
             return f"reports cluster_successor_status:{status}"
-        if self.is_unsharded and replica.id not in self.voter_ids:
-            return "does not vote yet"
-        return "" if self._is_surely_electable(replica) else "may be outside the in-sync set"
+        return "does not vote yet" if self.is_unsharded and replica.id not in self.voter_ids else ""
 
     def likely_successors(self, primary: MemberStatus) -> list[MemberStatus]:
         """Returns the replicas that a hand-over would ask first, however far behind they are."""
@@ -98,18 +85,6 @@ class Fitness:
         is_asked = replica.link == "up" and not (node.write_acks or self.why_not_well(replica))
         is_electable = node.fields.get("cluster_successor_status") in ("ok", "behind")
         return is_asked and is_electable and self.why_not_successor(replica) != NO_FAILOVER
-
-    def _is_surely_electable(self, replica: MemberStatus) -> bool:
-        """Release 1.1 tells only the coordinator who is in its in-sync set. Without one, we know that the set
-        has `write_acks` members, so fewer than that may be unfit.
-        """
-        primary = self.by_id[replica.primary]
-        node = self._report.of(primary)
-        if "cluster_in_sync_ids" in node.fields or replica.in_sync or not node.number("write_acks"):
-            return True
-        others = self._report.replicas(primary)
-        unfit = sum(each.health != "fail" and bool(self.why_not_synced(each)) for each in others)
-        return unfit < node.number("write_acks")
 
     def synced_replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return [each for each in self._report.replicas(primary) if not self.why_not_synced(each)]

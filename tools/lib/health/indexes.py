@@ -20,7 +20,7 @@ REPLICA_INDEXES_DIFFER = Kind(
     "replica-indexes-differ",
     Severity.WARNING,
     "A replica is in sync, but its search indexes differ from its primary's",
-    "Upgrade the replica if its release is older, and restart it without its RDB and AOF files",
+    "Restart the replica without its RDB and AOF files",
     is_rechecked=True,
 )
 INDEX_BUILDING = Kind(
@@ -79,7 +79,7 @@ def _failures(report: ClusterReport) -> Iterator[Finding]:
 
 
 def _is_comparable(node: NodeReport) -> bool:
-    """An older release reports no version. A node that is cut off or syncing has a finding for that."""
+    """Redis reports no version. A node that is cut off or syncing has a finding for that."""
     is_linked = node.fields.get("master_link_status", "up") == "up"
     return _VERSION in node.fields and node.is_ok and is_linked and not node.is_loading
 

@@ -83,7 +83,7 @@ def link_fault(report: ClusterReport, primary: MemberStatus, replica: MemberStat
     """Returns what keeps the replica from syncing, or None if it is in sync, on its way there or unknown."""
     node = report.of(replica)
     if error := node.fields.get("slave_apply_error"):  # Its link is up, but it sends no acks.
-        return Cause(f"it could not apply a command ({error}); upgrade it if its release is older")
+        return Cause(f"it could not apply a command ({error}); upgrade it if its primary's version is later")
     cause = explain_link(node.fields) if replica.link != "up" else None
     if cause is not None and cause.is_local:  # A primary in protected mode does not answer us either.
         return cause

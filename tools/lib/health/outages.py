@@ -218,7 +218,7 @@ def _copy_of(fields: Mapping[str, str]) -> DataReport:
     if not key_count(fields):
         return DataReport(Position(offset=offset), Content.NOTHING, DataState.EMPTY)
     is_flawed = fields.get("slave_apply_status") == "err" or _has_partial_writes(fields)
-    assumed = DataState.TORN if is_flawed else DataState.SUSPECT  # Releases up to 1.1 report no state.
+    assumed = DataState.TORN if is_flawed else DataState.SUSPECT  # Redis and a BUSY node report none.
     state = DataState.__members__.get(fields.get("cluster_data_state", "").upper(), assumed)
     return DataReport(Position("shard", offset), Content.KEYS, state)
 

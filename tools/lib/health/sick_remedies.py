@@ -73,7 +73,7 @@ def script_remedies(primary: MemberStatus, ended_by: str, synced: Sequence[Membe
     if ended_by.endswith("KILL"):
         yield Remedy("End the script, which has not written", on_node(primary, ended_by))
         return
-    if not ended_by:  # Release 1.0 does not say whether the script has written.
+    if not ended_by:  # Redis does not say whether the script has written.
         yield Remedy("If the script has not written, end it with SCRIPT KILL or FUNCTION KILL")
     if any(not each.sickness for each in synced):
         yield Remedy(

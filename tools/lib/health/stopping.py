@@ -509,11 +509,7 @@ def _activity(node: NodeReport) -> str:
         return "is already shutting down"
     if node.is_loading:
         return "is loading its data"
-    # Release 1.1 does not say whether a rewrite is the first.
-    is_rewriting = node.number("aof_rewrite_in_progress") or node.number("aof_rewrite_scheduled")
-    return "is writing its AOF, and may refuse to exit" * node.number(
-        "cluster_writing_initial_aof", is_rewriting
-    )
+    return "is writing its AOF, and may refuse to exit" if node.number("cluster_writing_initial_aof") else ""
 
 
 def _disk_fault(node: NodeReport) -> str:

@@ -63,7 +63,7 @@ class FileStatus(NamedTuple):
     lists_users: int
     differences: tuple[FileEntry, ...]
     free_bytes: int | None = None
-    """Release 1.2 does not report this."""
+    """None if the node cannot measure it."""
 
     def covers(self, kind: str) -> bool:
         """Whether the node has read a file that could define entries of this kind."""
@@ -79,7 +79,7 @@ class NodeSettings:
     errors: dict[str, str] = field(default_factory=dict)
     shared: SharedStatus = field(default_factory=SharedStatus)
     files: FileStatus | None = None
-    """None for Redis, for releases up to 1.1, and without the permissions."""
+    """None for Redis, and without the permissions."""
 
     @property
     def release(self) -> frozenset[str]:
@@ -113,9 +113,9 @@ def _parse_files(reply: list[Any]) -> FileStatus:
         found = _fields(pairs)
         return [found[name.replace("_", "-")] for name in names]
 
-    status = values(reply, FileStatus._fields[:-1])
-    status[-1] = tuple(FileEntry(*values(each, FileEntry._fields)) for each in status[-1])
-    return FileStatus._make([*status, _fields(reply).get("free-bytes")])
+    *status, listed, free_bytes = values(reply, FileStatus._fields)
+    differences = tuple(FileEntry(*values(each, FileEntry._fields)) for each in listed)
+    return FileStatus._make([*status, differences, free_bytes])
 
 
 def parse_values(kind: str, reply: list[Any]) -> dict[str, str]:

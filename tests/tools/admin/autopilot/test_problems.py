@@ -70,7 +70,7 @@ def test_a_restarted_replica_in_a_self_managing_cluster(starling):
 
 @pytest.mark.parametrize("has_list", [False, True])
 def test_a_voter_whose_candidate_is_gone_with_the_dead_primary(starling, monkeypatch, has_list):
-    if not has_list:  # As beside an older release.
+    if not has_list:  # As before the voters have agreed on one.
         monkeypatch.setattr(VoterAgreement, "_must_propose", lambda _: False)
     shard = Shard(replicas=2, cluster_write_acks="1")
     shard.run(3000)

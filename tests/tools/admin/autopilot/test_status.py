@@ -99,8 +99,8 @@ def test_a_server_without_the_command_is_recognised() -> None:
         read_status(three_primaries().client((HOST, 1)))
 
 
-@pytest.mark.parametrize(("other", "is_shown"), [("0.1.0", True), ("1.0.0", False), ("", False)])
+@pytest.mark.parametrize(("other", "is_shown"), [("1.4.0", True), ("2.0.0", False), ("", False)])
 def test_versions_are_shown_while_they_differ(other, is_shown):
-    members = MemberStatus("a" * 40, version="1.0.0"), MemberStatus("b" * 40, version=other)
+    members = MemberStatus("a" * 40, version="2.0.0"), MemberStatus("b" * 40, version=other)
     heading, first, _ = overview_lines(AutopilotStatus(members=members))[-3:]
-    assert ("version" in heading, "1.0.0" in first) == (is_shown, is_shown)
+    assert ("version" in heading, "2.0.0" in first) == (is_shown, is_shown)

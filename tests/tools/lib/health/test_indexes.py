@@ -56,17 +56,8 @@ def test_a_full_sync_repairs_a_replica_and_raises_no_alarm(starling, shards):
     assert names(replica) == [b"idx"]
 
 
-def test_a_spare_and_an_older_release_need_no_indexes(starling, shards, monkeypatch):
-    old = shards.hosts[1]
-    old.node.server.search.clear()
+def test_a_spare_needs_no_indexes(starling, shards):
     assert names(shards.join()) == []
-    create = ClusterReport.__init__
-
-    def without_version(self, status, nodes, silent):
-        del nodes[old.node_id].fields["search_definitions_version"]
-        create(self, status, nodes, silent)
-
-    monkeypatch.setattr(ClusterReport, "__init__", without_version)
     assert not [code for code in Operator(starling, shards).codes() if "index" in code]
 
 
@@ -94,11 +85,11 @@ def test_status_adds_up_the_indexes_of_the_primaries(starling, shards, monkeypat
 
     create = ClusterReport.__init__
 
-    def with_older_release(self, status, nodes, silent):
+    def without_usage(self, status, nodes, silent):
         del nodes[shards.hosts[1].node_id].fields["search_used_memory_indexes"]
         create(self, status, nodes, silent)
 
-    monkeypatch.setattr(ClusterReport, "__init__", with_older_release)
+    monkeypatch.setattr(ClusterReport, "__init__", without_usage)
     assert "on 2 of 3 primaries" in starling(shards, command).out
     assert shards.hosts[0].call("FT.DROPINDEX", "idx") == b"OK"
     shards.run(500)

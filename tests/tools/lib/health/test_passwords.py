@@ -91,7 +91,7 @@ def test_the_offered_rules_include_the_configured_password(starling, rules):
     assert (tool.cluster.valid(), tool.findings()) == (["B"] * 3, {})
 
 
-def test_the_offered_rules_include_the_password_that_release_1_2_leaves_out():
+def test_the_offered_rules_include_a_password_that_only_requirepass_has():
     differences = (
         FileEntry(DIRECTIVE, "requirepass", "<secret>", "", "file", 0, 1),
         FileEntry(USER, "default", "on nopass ~* &* +@all", "off nopass -@all", "default", 0, 1),

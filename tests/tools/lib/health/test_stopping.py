@@ -1,12 +1,10 @@
 """Stages each answer of `status --can-stop`, follows its remedy, and stops the node after the yes."""
 
 import json
-from dataclasses import replace
 
 import pytest
 
 from starling.cluster.server.memory_accounting import Allocated
-from starling.tools.lib.health import reading
 from tests.cluster.node.autopilot.managed import KEYS, Managed
 from tests.cluster.node.autopilot.stability import stable
 from tests.cluster.node.lifecycle.sickness import fail_saves, repair
@@ -88,25 +86,6 @@ def operate(starling):
     return begin
 
 
-@pytest.fixture(params=["current", "1.1"])
-def _each_release(request, monkeypatch):
-    """Hides the fields that release 1.1 lacks."""
-    new = {
-        "cluster_successor_status",
-        "cluster_in_sync_ids",
-        "cluster_writing_initial_aof",
-        "cluster_pending_change",
-    }
-    read_node = reading.read_node
-
-    def read_old(*args, **options):
-        node = read_node(*args, **options)
-        return replace(node, fields={name: value for name, value in node.fields.items() if name not in new})
-
-    if request.param == "1.1":
-        monkeypatch.setattr(reading, "read_node", read_old)
-
-
 def new_disk(host):
     host.crash()
     host.restore_directory({})
@@ -126,7 +105,6 @@ def pair_in(cluster):
     return next(each for each in cluster.hosts if each.node_id == replica.core.me.primary_id), replica
 
 
-@pytest.mark.usefixtures("_each_release")
 def test_a_primary_cannot_stop_while_its_only_replica_is_empty(operate):
     cluster, operator = operate(managed())
     for key in KEYS:
@@ -160,7 +138,6 @@ def test_no_voter_can_stop_until_the_node_with_the_new_disk_votes(operate, monke
 
 
 @pytest.mark.ci_cases(2)
-@pytest.mark.usefixtures("_each_release")
 @pytest.mark.parametrize("shape", ["unsharded", "sharded", "write-acks"])
 def test_all_disks_are_replaced_by_asking_the_node_that_was_just_wiped(operate, shape):
     shapes = {
@@ -262,7 +239,6 @@ def test_a_sick_replica_is_no_successor(operate):
     operator.stop_for_good(shard.primary)
 
 
-@pytest.mark.usefixtures("_each_release")
 def test_a_replica_whose_link_has_gone_silent_is_no_successor(operate):
     shard, operator = operate(Shard(**HANDS_OVER))
     shard.network.cut([shard.primary.host], [shard.replica.host])
@@ -395,7 +371,6 @@ def test_a_node_that_is_shutting_down_is_not_counted_on(operate):
     operator.not_now(shard.primary, "stop-during-change", "already shutting down")
 
 
-@pytest.mark.usefixtures("_each_release")
 def test_a_node_that_would_refuse_to_exit_is_waited_for(operate):
     shard, operator = operate(Shard(**HANDS_OVER))
     release = hold_children(shard.replica)
