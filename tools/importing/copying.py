@@ -152,7 +152,6 @@ class Copy:
         with self._pass("verifying", inputs) as stage:
             found = passes.compare(stage)
         writers.count_as_use(counts=True)
-        writers.require_no_evictions()
         for kind, keys in (("missing", found.missing), ("different", found.different)):
             if keys.count:
                 raise AdminError(f"verification found {counted(keys.count, 'key')} {kind} ({keys})")
@@ -201,7 +200,6 @@ class Copy:
 
     def verify_totals(self, sources: Iterable[dict[str, str]], writers: Writers) -> int:
         """Compares the target with the sources' INFO at the drained offsets. Returns the number of keys."""
-        writers.require_no_evictions()
         wanted, found = _totals(sources), _totals(writers.each(lambda client: info(client, "keyspace")))
         if self._database is not None:
             selected = wanted.get(f"db{self._database}")

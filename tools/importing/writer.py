@@ -55,7 +55,6 @@ class Writers(Sender):
         self.owners = [0] * SLOTS
         self.clients: list[Client] = []
         self._pools: list[ThreadPoolExecutor] = []
-        self._evictions: list[str] = []
         self._opened = opened = ExitStack()
         for number, shard in enumerate(self.shards):
             client = Client(shard.primary, target.nodes.access, timeout_s=_TIMEOUT_S)
@@ -131,7 +130,6 @@ class Writers(Sender):
         """Empties the shards, and takes over from any other run."""
         self.step("START")
         self.require_same_shards()
-        self._evictions = self.each(_evictions)
 
     def require_same_shards(self) -> None:
         shards = self._target.shards()
@@ -153,11 +151,6 @@ class Writers(Sender):
                 self._submit(number, _probe).result()
                 return True
         return False
-
-    def require_no_evictions(self) -> None:
-        """Only nodes of release 1.1 and earlier evict during an import."""
-        if self.each(_evictions) != self._evictions:
-            raise AdminError("the target has evicted keys; raise its maxmemory")
 
     def replica_lag(self) -> str:
         """Names a shard with a replica that does not catch up in a moment, or returns ""."""
@@ -257,10 +250,6 @@ def _probe(client: Client) -> None:
         # A full shard does not say whose import it has, but no run can get past require_import() there.
         if error.code != "OOM" or info(client, "cluster").get("import_stage") != COPYING:
             raise
-
-
-def _evictions(client: Client) -> str:
-    return info(client, "stats")["evicted_keys"]
 
 
 def _check_replay(batches: Sequence[Batch], replies: list[Any]) -> None:

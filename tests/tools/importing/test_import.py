@@ -348,7 +348,7 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
         directives = tls.options(port) | {"tls-replication": "no", "tls-cluster": "no"}
         old = launch(REDIS_7_0, config="".join(f"{name} {value}\n" for name, value in directives.items()))
         old.run("SET a 1", f"ACL SETUSER old on >one {one_server.RULES}", "CONFIG SET requirepass other")
-        # A user that was created for release 1.1 lacks the last two commands.
+        # The import can do without these two commands.
         rules = f"{IMPORT_RULES} -cluster|migration -cluster|myshardid"
         primary.call("ACL", "SETUSER", "new", "on", ">two", *rules.split())
         files = f"ssl_ca_certs={tls.ca_file}&ssl_certfile={tls.certificate}&ssl_keyfile={tls.key}"
