@@ -206,8 +206,8 @@ def config_diff(
         say(f"[INFO] {text}.")
     if unknown := [each.node for each in nodes if each.files is None and not each.errors]:
         say(
-            f"[INFO] The files of {some_nodes(unknown)} were not compared. That needs a Starling newer than "
-            "1.1, and the permission cluster|shared."
+            f"[INFO] The files of {some_nodes(unknown)} were not compared. That needs Starling, "
+            "and the permission cluster|shared."
         )
     if between or errors or (files and (from_files or unknown)):
         raise typer.Exit(1)

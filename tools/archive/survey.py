@@ -93,7 +93,7 @@ class Survey:
                 raise
         except (ValueError, TypeError):
             pass
-        raise AdminError(f"{show(address)} cannot be archived: it is not Starling 1.4 or later")
+        raise AdminError(f"{show(address)} cannot be archived: it is not Starling")
 
     def _discover(self, shared_version: int | None) -> None:
         layout = self._nodes.layout()

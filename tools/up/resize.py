@@ -288,8 +288,8 @@ class Resize:
 
 
 def _copy_functions(cluster: Cluster, new: Sequence[Member]) -> None:
-    """Gives new primaries the function libraries if their slots will move key by key, as they do from nodes
-    of an earlier release. An atomic migration copies them by itself.
+    """Gives new primaries the function libraries if their slots will move key by key, as they do if
+    rename-command has disabled atomic migration. An atomic migration copies them by itself.
     """
     owners = [cluster.client(one) for one in cluster.primaries if one.slots]
     for target in map(cluster.client, new):

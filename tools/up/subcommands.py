@@ -58,7 +58,7 @@ app = typer.Typer()
 
 _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
 _NEW_CLUSTER_OPTIONS = {"cluster-fast-failover": "yes", "activedefrag": "yes"}
-"""They are saved in cluster.json like the user's, so a cluster from an earlier release does not get them."""
+"""They are saved in cluster.json like the user's, so an existing cluster keeps what it has."""
 _WATCH_S = 0.5
 _FOLDER = Path("starling-cluster")
 

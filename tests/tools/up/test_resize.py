@@ -125,7 +125,7 @@ def test_an_interrupted_resize_is_finished_by_the_same_command(tmp_path, run, mo
     assert_size(port, 3, 0)
 
     monkeypatch.setattr(resize, "balance", lambda *args, whole=resize.balance: whole(*args)[:100])
-    monkeypatch.setattr(resize, "common_dialect", lambda *_: None)  # As with nodes of an earlier release.
+    monkeypatch.setattr(resize, "common_dialect", lambda *_: None)  # As if it were disabled.
     for stage in ((form, "meet_unknown"), (resize.Resize, "_attach_replicas"), (resize, "_copy_functions")):
         interrupt_after(monkeypatch, *stage)
         run(*grow, code=130)

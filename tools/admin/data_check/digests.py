@@ -110,5 +110,5 @@ def _problem(address: Address, error: AdminError, *, is_primary: bool) -> Proble
     if not isinstance(error, ServerError):
         return Problem(str(error), is_temporary=is_primary)  # A replica may take over.
     if Refusal.NO_DATA_CHECK.matches(error):
-        return Problem(f"{show(address)} runs an older release, or is not Starling", is_unsupported=True)
+        return Problem(f"{show(address)} is not Starling", is_unsupported=True)
     return Problem(str(error).replace("TRYAGAIN ", ""), is_temporary=error.code in _TEMPORARY_CODES)

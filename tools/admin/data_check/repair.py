@@ -41,7 +41,7 @@ def resync(primary: Client, replica: Client, replication_id: str, timeout_s: flo
         before = replica.call("REPLCONF", OPTION, "resync", replication_id)
     except ServerError as error:
         if Refusal.NO_DATA_CHECK.matches(error):
-            raise AdminError(f"upgrade {show(replica.address)} first") from error
+            raise AdminError(f"{show(replica.address)} is not Starling, so resync it by hand") from error
         raise
     say(f"Resyncing {show(replica.address)}.")
     if is_needed:

@@ -104,16 +104,16 @@ class _Run:
     def _repair_all(self) -> None:
         for shard in self._shards:
             results = [self._results[shard.primary, each] for each in shard.replicas]
-            # An older primary cannot compare, and is the kind that leaves writes out.
-            is_old = self._is_old(shard.primary)
-            suspects = [each for each in results if each.differing or is_old]
+            # Redis cannot compare, so any of its replicas may differ.
+            is_redis = self._is_redis(shard.primary)
+            suspects = [each for each in results if each.differing or is_redis]
             try:
-                if suspects or is_old:
+                if suspects or is_redis:
                     self._repair(shard.primary, suspects)
             except AdminError as error:
                 raise AdminError(f"the repair has stopped: {error}") from error
 
-    def _is_old(self, primary: Address) -> bool:
+    def _is_redis(self, primary: Address) -> bool:
         probe = DigestRound(Shard(primary, []), self._access, self._timeout_s)
         probe.run()
         return any(problem.is_unsupported for problem in probe.problems.values())

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from starling.protocol.data_check import OPTION
 from starling.tools.lib.client.connection import Access, Address, ServerError, info
-from starling.tools.lib.client.refusals import hidden_cluster
 from starling.tools.lib.console.output import print_error
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.topology import Cluster
@@ -34,8 +33,6 @@ def connect(entry: Address, access: Access) -> Cluster:
         except ServerError as error:
             if error.code != "ERR":
                 raise
-            if advice := hidden_cluster(client):  # It runs an older release.
-                raise AdminError(advice) from error
             return cluster
     return Cluster((host.decode() or entry[0], port), access, report=print_error)
 

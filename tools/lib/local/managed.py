@@ -21,7 +21,7 @@ CLOSED_PORTS = {"standalone-port": "0", "standalone-tls-port": "0"}
 
 def autopilot_status(client: Client) -> AutopilotStatus | None:
     """Returns the status of a cluster that manages itself, and None for any other."""
-    # CLUSTER INFO also works on earlier releases, and for a user without @admin.
+    # CLUSTER INFO also works for a user without @admin.
     is_managed = "cluster_autopilot_state" in when_loaded(lambda: cluster_info(client))
     return read_status(client, with_members=True) if is_managed else None
 

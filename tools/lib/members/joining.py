@@ -30,7 +30,7 @@ def copy_shared_passwords(member: Client, new_node: Client) -> None:
             return
         was_open = not needs_login(new_node)
     except ServerError:
-        return  # The release shares nothing, or the user may not read it. The node's own password may do.
+        return  # Redis shares nothing, or the user may not read it. The node's own password may do.
     if was_open and (USER, "default") not in shared:
         return
     # The default user comes last, because its rules may take this connection's permissions.

@@ -23,7 +23,7 @@ class BusyNode(NamedTuple):
 
 
 def read_busy(client: Client) -> BusyNode:
-    """The result is empty for Redis and for Starling 1.0."""
+    """The result is empty for Redis, and without the permission."""
     try:
         return BusyNode(*(each.decode(errors="replace") for each in client.call("REPLCONF", "busy-status")))
     except AdminError:

@@ -31,7 +31,7 @@ _FIELDS = {
 
 
 def index_usage(fields: Mapping[str, str]) -> IndexUsage | None:
-    """Returns None if the node has no index, or lacks the fields, as Redis and release 1.3 do."""
+    """Returns None if the node has no index, or lacks the fields, as Redis does."""
     if not all(each in fields for each in _FIELDS.values()):
         return None
     usage = IndexUsage(**{name: int(fields[each]) for name, each in _FIELDS.items()})

@@ -100,7 +100,7 @@ def memory_bytes(client: Client, slots: Collection[int]) -> dict[int, int]:
 def measured_bytes(client: Client, slots: Collection[int]) -> dict[int, int] | None:
     """Returns the memory of all keys in each slot, or None if the node cannot measure it.
 
-    Redis and earlier releases lack WITHMEMORY, but report the memory if cluster-slot-stats-enabled is set.
+    Redis lacks WITHMEMORY, but reports the memory if cluster-slot-stats-enabled is set.
     """
     stats = slot_stats(client, min(slots), max(slots)) if slots else {}
     for first, last in list(_batches(stats)):

@@ -43,7 +43,7 @@ class ShardEntry:
     indexes: list[list[str]] = field(default_factory=list)
     """The FT.CREATE requests for the search indexes of a Redis server. Starling has its own in the file."""
     index_changes: list[list[str]] = field(default_factory=list)
-    """The requests that follow those. Release 1.3 would refuse a manifest that had them in `indexes`."""
+    """The requests that follow those, such as FT.ALTER."""
 
     def index_requests(self) -> _Requests:
         requests = (*self.indexes, *self.index_changes)

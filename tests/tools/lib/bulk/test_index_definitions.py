@@ -113,7 +113,7 @@ def test_random_definitions_survive_ft_info_a_manifest_and_two_restores(kind, la
             assert [indexes.create(client, requests, skips=False) for _ in range(2)] == [count, 0]
             assert shown(client) == before
 
-        # Release 1.3 restores only FT.CREATE, which must hold every field that it can.
+        # FT.CREATE must hold every field that it can.
         for name, (create, *alters) in definitions.indexes.items():
             if alters:
                 target.pipeline([[create[0], b"joined" + name, *create[2:], *alters[0][4:]]])

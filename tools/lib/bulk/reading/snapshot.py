@@ -61,7 +61,7 @@ class SnapshotConnection(Client):
             options.append(("version", version))
         self.setup = [("REPLCONF", *option) for option in options]
         for reply in self.pipeline(self.setup):
-            # Old releases answer ERR to the options that they lack, and work without them.
+            # A server answers ERR to the options that it lacks, and works without them.
             if isinstance(reply, ServerError) and reply.code != "ERR":
                 raise reply
 

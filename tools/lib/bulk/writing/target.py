@@ -128,7 +128,7 @@ class Target:
 def _rdb_version(fields: dict[str, str]) -> int:
     """Returns the RDB version to write for a server, given its INFO."""
     if "starling_version" in fields:
-        return versions.REDIS_7_0  # Its replicas may be older, and some releases pass payloads on unchanged.
+        return versions.REDIS_7_0  # It may have a replica that runs Redis 7.0.
     text = fields.get("valkey_version") or fields.get("redis_version", "")
     release = tuple(map(int, re.findall(r"\d+", text)[:2]))
     if "valkey_version" in fields:
