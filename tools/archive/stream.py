@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import replace
-from threading import Condition, Event, Thread
+from threading import Condition
 
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.archives.points import ShardPoint, Snapshot
 from starling.tools.lib.archives.segments import Piece
+from starling.tools.lib.bulk.reading.receiver import Receiver
 from starling.tools.lib.bulk.reading.snapshot import Position, SnapshotConnection
 from starling.tools.lib.client.connection import Access, Address, UnreachableError, show
-from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import from_ranges, ranges
 
 BUFFER_BYTES_MAX = 64 << 20
@@ -23,26 +23,25 @@ _PING = b"*1\r\n$4\r\nPING\r\n"
 _IDLE_BYTES_MAX = 4096
 
 
-class Stream:
+class Stream(Receiver):
     """`last` is the shard's newest state. Only the archiver's main thread calls the methods."""
 
     def __init__(self, last: ShardPoint, changed: Condition) -> None:
+        super().__init__(Position(last.stream_id, last.stream_end), changed)
         self.last = last
         self.snapshot: Snapshot | None = last.snapshot
-        self.address: Address | None = None
-        """The node from which the stream is arriving."""
-        self.replication_id = last.stream_id
-        self.received = self._stored = self._marked = last.stream_end
+        self._stored = self._marked = last.stream_end
         self._buffer = bytearray()
-        self._changed, self._is_stopped = changed, Event()
-        self._thread: Thread | None = None
 
     @classmethod
     def begin(cls, shard: ShardPoint, changed: Condition) -> Stream:
-        return cls(
-            replace(shard, stream=secrets.token_hex(6), stream_id=shard.state.replication_id, stream_end=-1),
-            changed,
-        )
+        name, history = secrets.token_hex(6), shard.state.replication_id
+        return cls(replace(shard, stream=name, stream_id=history, stream_end=-1), changed)
+
+    @property
+    def address(self) -> Address | None:
+        """The node from which the stream is arriving."""
+        return self._connection.address if self.is_streaming else None
 
     @property
     def buffered_bytes(self) -> int:
@@ -59,58 +58,37 @@ class Stream:
     def connect(self, address: Address, state: NodeState, access: Access, archive: str) -> bool:
         """Returns False if the node no longer has the rest of the stream. Raises AdminError."""
         self.stop()
+        end_s = time.monotonic() + _HANDSHAKE_S
+
+        def tick() -> None:
+            if time.monotonic() > end_s:
+                raise UnreachableError(f"{show(address)} does not answer")
+
         is_successor = state.replication_id != self.replication_id
         offset = min(self.received, state.earlier_offset) if is_successor else self.received
+        wanted = None if self.received < 0 else Position(self.replication_id, offset)
         connection = SnapshotConnection(address, access, timeout_s=_HANDSHAKE_S)
-        try:
-            wanted = None if self.received < 0 else Position(self.replication_id, offset)
-            position = connection.stream_for_archive(archive, wanted, _deadline(address))
-        except AdminError:
-            connection.close()
-            raise
-        # With another id, the node has changed its role again, and `state` no longer says where it branched.
-        if position is None or (wanted is not None and position.id != state.replication_id):
-            connection.close()
-            if position is not None:
+        with ExitStack() as on_failure:
+            on_failure.callback(connection.close)
+            if (position := connection.resume(wanted, tick, archive)) is None:
+                return False
+            # With another id, the node has changed its role again, so `state` does not say where it branched.
+            if wanted is not None and position.id != state.replication_id:
                 raise UnreachableError(f"{show(address)} has changed its role")
-            return False
+            on_failure.pop_all()
         if is_successor and self.snapshot is not None and self.snapshot.offset > state.earlier_offset:
             self.snapshot = None  # It has writes that the failover has lost.
         self._stored = position.offset if wanted is None else min(self._stored, position.offset)
         del self._buffer[position.offset - self._stored :]
-        self.replication_id, self.received, self.address = position.id, position.offset, address
+        self.replication_id, self.received, self.is_streaming = position.id, position.offset, True
         self.mark()
-        self._is_stopped.clear()
-        self._thread = Thread(target=self._receive, args=(connection,), daemon=True)
-        self._thread.start()
+        self._start(connection)
         return True
 
-    def stop(self) -> None:
-        if self._thread is not None:
-            self._is_stopped.set()
-            self._thread.join()
-            self._thread = None
-
-    def _tick(self) -> None:
-        if self._is_stopped.is_set():
-            raise AdminError("the stream was stopped")
-
-    def _receive(self, connection: SnapshotConnection) -> None:
-        try:
-            for data in connection.stream(self._tick):
-                with self._changed:
-                    self._buffer += data
-                    self.received += len(data)
-                    self._changed.notify()
-                while len(self._buffer) > BUFFER_BYTES_MAX and not self._is_stopped.wait(0.01):
-                    pass
-        except AdminError:
-            pass  # The next reading of the nodes shows where the stream goes on.
-        finally:
-            connection.close()
-            with self._changed:
-                self.address = None
-                self._changed.notify()
+    def _keep(self, data: bytes) -> None:
+        while len(self._buffer) > BUFFER_BYTES_MAX and not self._is_stopped.is_set():
+            self._changed.wait(0.01)
+        self._buffer += data
 
     def is_idle(self) -> bool:
         with self._changed:
@@ -138,13 +116,3 @@ class Stream:
         """Later owners have these slots, so this stream's keys of them must never fill a hole in a point."""
         kept = [[*each] for each in ranges(self.last.claim - slots)]
         self.last = replace(self.last, state=replace(self.last.state, slots=kept))
-
-
-def _deadline(address: Address) -> Callable[[], None]:
-    end_s = time.monotonic() + _HANDSHAKE_S
-
-    def tick() -> None:
-        if time.monotonic() > end_s:
-            raise UnreachableError(f"{show(address)} does not answer")
-
-    return tick

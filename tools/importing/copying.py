@@ -176,7 +176,7 @@ class Copy:
                 with self._blame():
                     writes = [*feed.take(end)]
                 router.apply(writes)
-            if (feed.id, feed.offset) != end:
+            if (feed.replication_id, feed.offset) != end:
                 raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
 
     def catch_up(self, drain: Callable[[], object]) -> None:

@@ -76,7 +76,7 @@ class Source:
         return [self.clients[address] for address in self.primaries.values()]
 
     def _new_feed(self, slots: frozenset[int]) -> Feed:
-        return Feed(self.primaries[slots], self.access, lambda: self.primaries[slots])
+        return Feed(lambda: self.primaries[slots], self.access)
 
     def refresh(self) -> None:
         """Raises SourceUnavailableError unless each shard has one primary."""
@@ -96,7 +96,7 @@ class Source:
         for slots, fields in self.read().items():
             feed = feeds.get(slots)
             if feed is not None and feed.error is None:
-                has_resumed = feed.is_streaming and feed.id == fields["master_replid"]
+                has_resumed = feed.is_streaming and feed.replication_id == fields["master_replid"]
                 if feed.is_snapshot_released and not has_resumed:
                     raise SourceUnavailableError(f"the stream from {show(feed.address)} has not resumed")
                 continue

@@ -66,12 +66,12 @@ def test_a_spool_keeps_the_order_and_shrinks_after_a_backlog(files):
 
 @pytest.mark.e2e
 def test_a_feed_that_always_lags_keeps_only_its_lag(old, files):
-    with closing(Feed((HOST, old.port), NO_AUTH)) as feed:
+    with closing(Feed(lambda: (HOST, old.port), NO_AUTH)) as feed:
         feed.await_snapshot()
         keys = []
         for number in range(24):
             old.do("SET", str(number), "x" * 500_000)
-            end = Position(feed.id, int(old.info("replication", "master_repl_offset")))
+            end = Position(feed.replication_id, int(old.info("replication", "master_repl_offset")))
             until("the stream", lambda end=end: feed.offset + feed.lag_bytes >= end.offset)
             while feed.lag_bytes > 2_100_000:
                 keys += [int(argv[1]) for _, argv in feed.take(end) if argv[0] == b"SET"]
@@ -83,20 +83,20 @@ def test_a_feed_that_always_lags_keeps_only_its_lag(old, files):
 @pytest.mark.e2e
 def test_no_space_for_the_snapshot(old, monkeypatch):
     monkeypatch.setattr(tempfile, "TemporaryFile", full_file)
-    with explained(), closing(Feed((HOST, old.port), NO_AUTH)) as feed:
+    with explained(), closing(Feed(lambda: (HOST, old.port), NO_AUTH)) as feed:
         feed.await_snapshot()
 
 
 @needs_full_device
 @pytest.mark.e2e
 def test_no_space_for_the_stream_is_not_blamed_on_the_source(old, files):
-    with closing(Feed((HOST, old.port), NO_AUTH)) as feed, full_file() as full:
+    with closing(Feed(lambda: (HOST, old.port), NO_AUTH)) as feed, full_file() as full:
         feed.await_snapshot()
         os.dup2(full.fileno(), files[-1].fileno())
         old.run("SET a 1")
         until("the failure", lambda: feed.error)
         with explained() as caught:
-            list(feed.take(Position(feed.id, feed.offset + 1)))
+            list(feed.take(Position(feed.replication_id, feed.offset + 1)))
         assert caught.type is not SourceUnavailableError
 
 

@@ -71,32 +71,26 @@ class SnapshotConnection(Client):
         found = self._expect(rb"\+FULLRESYNC (\w+) (\d+).*", tick)
         return Position(found[1].decode(), int(found[2]))
 
-    def resume(self, position: Position, tick: Callable[[], None]) -> str | None:
-        """Asks for the stream after a position, instead of start() and chunks(). Returns the node's
-        replication id, or None if it would need a full sync.
-        """
-        self._send(b"PSYNC", position.id.encode(), b"%d" % (position.offset + 1))
-        found = self._expect(rb"\+(CONTINUE|FULLRESYNC) ?(\w*).*", tick)
-        return (found[2].decode() or position.id) if found[1] == b"CONTINUE" else None
+    def resume(self, after: Position | None, tick: Callable[[], None], archive: str = "") -> Position | None:
+        """Asks for the stream after a position, instead of prepare(), start() and chunks(). Returns where it
+        begins, or None if the node cannot continue there.
 
-    def stream_for_archive(
-        self, archive: str, position: Position | None, tick: Callable[[], None]
-    ) -> Position | None:
-        """Asks Starling for an archiver's stream, after a position or from now on, instead of start() and
-        chunks(). Returns where it begins, or None if the node cannot continue there.
+        With the name of an `archive`, it asks Starling for an archiver's stream. None means from now on.
         """
         self.prepare(diskless=True, with_stream=True)
-        with self.pinned():
-            self.call("REPLCONF", STREAM_OPTION, archive)
-        replication_id, offset = position or ("?", -2)
-        self._send(b"PSYNC", replication_id.encode(), b"%d" % (offset + 1))
+        if archive:
+            with self.pinned():
+                self.call("REPLCONF", STREAM_OPTION, archive)
+        position = after or Position("?", -2)
+        self._send(b"PSYNC", position.id.encode(), b"%d" % (position.offset + 1))
         try:
-            found = self._expect(rb"\+CONTINUE (\w+) (\d+)", tick)
+            found = self._expect(rb"\+(CONTINUE|FULLRESYNC) ?(\w*) ?(\d*).*", tick)
         except ServerError as error:
             if error.code != NO_CONTINUE:
                 raise
             return None
-        return Position(found[1].decode(), int(found[2]))
+        start = Position(found[2].decode() or position.id, int(found[3] or position.offset))
+        return start if found[1] == b"CONTINUE" else None
 
     def chunks(self, tick: Callable[[], None]) -> Iterator[bytes]:
         """Yields the bytes of the RDB file."""
