@@ -22,8 +22,6 @@ from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
 from starling.cluster.session.session import Session
 from starling.protocol.resp.primitives import add_bytes, command_bytes
 
-"""A C constant in the compiled build."""
-
 REQUESTS_MAX: Final = 128
 """This also limits the replies that the owners hold for a client that does not read."""
 _BUFFERED_BYTES_MAX: Final = 1 << 18
