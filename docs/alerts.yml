@@ -11,7 +11,7 @@ groups:
       - alert: ClusterDown  # some slots are not served, or the node is in a minority partition
         expr: redis_cluster_state == 0
         for: 30s
-        annotations: {findings: no-majority no-successor partitioned slots-unassigned not-joined}
+        annotations: {findings: no-majority no-successor partitioned slots-unassigned not-joined older-release}
       - alert: SlotsNotServed  # also with cluster-require-full-coverage no
         expr: redis_cluster_slots_ok < 16384
         for: 1m
@@ -34,7 +34,7 @@ groups:
       - alert: MemberFailed  # a majority marked a node as FAIL, and it has not come back
         expr: max(starling_members{state="fail"}) > 0
         for: 5m
-        annotations: {findings: node-failed}
+        annotations: {findings: node-failed older-release}
       - alert: PrimaryWithoutReplica  # its slots would become unavailable if it died
         expr: >
           redis_connected_slaves == 0 and on (instance) redis_instance_info{role="master"}

@@ -10,8 +10,10 @@ REDIS_VERSION = REDIS_VERSIONS["8.4"]
 """The default, which is also shown where no configuration has been loaded."""
 RDB_REDIS_VERSION = "7.4.7"
 """The redis-ver field of our RDB files. Nodes recognize each other's files by it (replication/formats.py)."""
-UNSUPPORTED_RELEASE = (
-    "it runs a release before 1.4. "
-    "Upgrade every node to 1.4 first, or stop the whole cluster and start it with this release."
+OLDEST_RELEASE = "1.4"
+"""The oldest release whose nodes may be in a cluster with this one."""
+UPGRADE_ADVICE = (
+    f"Upgrade every node to {OLDEST_RELEASE} first, or stop the whole cluster and start it with this release"
 )
+UNSUPPORTED_RELEASE = f"it runs a release before {OLDEST_RELEASE}. {UPGRADE_ADVICE}."
 """Says why a peer is refused, and what to do."""

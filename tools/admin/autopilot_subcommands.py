@@ -166,6 +166,8 @@ def status(
         raise AdminError(f"{'--wait' if wait else '--can-stop'} and --check are mutually exclusive")
     if timeout is not None and not wait:
         raise AdminError("--timeout requires --wait")
+    if not wait or can_stop is not None:  # A plain --wait fails at once on a refused node.
+        access = access.to_any_release()
     if can_stop is not None:
         with _session(where, access, timeout, as_json, may_be_starting=True) as control:
             if wait:

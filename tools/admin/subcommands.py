@@ -151,6 +151,7 @@ def check(
         from starling.tools.admin.data_check.run import check_data
 
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
+    access = access.to_any_release()
     with closing(Client(parse_address(where), access)) as client:
         with suppress(ServerError):  # This waits while the node loads its data. A BUSY one is a finding.
             read_view(client, print_error)
@@ -584,7 +585,7 @@ def call(
     Exits with code 1 if a node returns an error or is unreachable. The command is sent as typed. Put `--`
     before it if one of its arguments is also a flag of this subcommand.
     """
-    with closing(_connect(where, access, allows_errors=True)) as cluster:
+    with closing(_connect(where, access.to_any_release(), allows_errors=True)) as cluster:
         failed = bool(cluster.lost)
         for member in sorted(cluster.members, key=lambda one: one.address):
             if (only_primaries and not member.is_primary) or (only_replicas and member.is_primary):

@@ -46,6 +46,7 @@ def backup(
     from starling.tools.backup.backup import Backup, BackupOptions
     from starling.tools.lib.bulk.reading.snapshot import EXPORT_ADVICE
 
+    access = access.to_any_release()  # An operator wants a backup before the upgrade.
     try:
         with sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
             Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(location)

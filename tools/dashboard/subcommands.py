@@ -52,7 +52,7 @@ def dashboard(
     entry = parse_address(where) if where else None
     if not play:
         assert entry is not None
-        _serve(port, entry, access, None)
+        _serve(port, entry, access.to_any_release(), None)
         return
     # Import here, so that the other subcommands do not pay for loading it.
     from starling.tools.dashboard.play.session import play_session

@@ -31,7 +31,7 @@ def top(where: EntryNode, *, access: Access) -> None:
     from starling.tools.top.screen import Top
 
     monitor = ClusterMonitor(
-        parse_address(where), lambda address: Client(address, access, timeout_s=TIMEOUT_S)
+        parse_address(where), lambda address: Client(address, access.to_any_release(), timeout_s=TIMEOUT_S)
     )
     screen = Top(monitor)
     # KeyboardInterrupt within one of Textual's tasks would print a traceback.

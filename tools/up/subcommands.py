@@ -326,6 +326,7 @@ def _only_resizes(cluster: LocalCluster, size: Size) -> bool:
     if size == Size(None, None):
         return False
     cluster.adopt_running()
+    cluster.check_releases()
     if not cluster.is_running or not is_resize_wanted(cluster, *size):
         return False
     if changed := cluster.changed_options():

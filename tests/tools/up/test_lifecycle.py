@@ -17,7 +17,8 @@ from typing import Any
 
 import pytest
 
-from starling.tools.lib.client import waiting
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
+from starling.tools.lib.client import releases, waiting
 from starling.tools.lib.client.connection import Access
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local import cluster as local
@@ -276,3 +277,19 @@ def test_a_failed_up_leaves_the_members_running(
     assert "did not start" in run(*up, "--option", "timeout=700", code=1)
     assert second.pid() and third.pid()
     assert read_layout(folder).options["timeout"] == "700"
+
+
+def test_refused_nodes_get_no_new_peers_but_a_backup_and_a_stop(
+    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder, port = tmp_path / "c", free_port(6)
+    up = "up", "--detach", "--dir", folder
+    run(*up, "--port", port, "--replicas", 0, *QUICK)
+    call(port, "SET", KEY, "kept")
+    monkeypatch.setattr(releases, "OLDEST_RELEASE", "99.0")
+    assert UNSUPPORTED_RELEASE in run(*up, "--replicas", 1, code=1)
+    run("backup", f"{HOST}:{port}", tmp_path / "backup")
+    assert (tmp_path / "backup" / "manifest.json").exists()
+    kill(NodeDir(folder / str(port + 2), port + 2))
+    assert UNSUPPORTED_RELEASE in run(*up, code=1)
+    assert run("down", "--dir", folder) == "2 nodes stopped\n"

@@ -161,8 +161,8 @@ def access(
     context = tls_context(cacert, cert, key, insecure=insecure) if tls else None
     if password_file is not None:
         flags = Flags((*args, "--password-file", str(password_file.absolute())))
-        return Access(login, context, lambda: [read_secret(password_file)], flags=flags)
-    return Access(login, context, flags=advised_flags(tuple(args), login))
+        return Access(login, context, lambda: [read_secret(password_file)], flags=flags, checks_release=True)
+    return Access(login, context, flags=advised_flags(tuple(args), login), checks_release=True)
 
 
 def _take_urls(arguments: dict[str, Any]) -> dict[str, Any]:

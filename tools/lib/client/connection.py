@@ -7,11 +7,12 @@ import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias
 
 import hiredis
 
+from starling.tools.lib.client.releases import require_supported
 from starling.tools.lib.console.advice import NO_FLAGS, Flags
 from starling.tools.lib.errors import AdminError
 
@@ -81,7 +82,8 @@ class Access:
 
     `login` holds the arguments of AUTH: nothing, a password, or a user and a password. `other_passwords()`
     returns those to try next, after a rotation.
-    `identify` is passed on to each Client. `flags` give an advised command the same access.
+    `identify` is passed on to each Client. `flags` give an advised command the same access. With
+    `checks_release`, connecting to a Starling node that is too old raises AdminError.
     """
 
     login: tuple[str, ...] = ()
@@ -89,6 +91,11 @@ class Access:
     other_passwords: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
     identify: Callable[[Client], None] | None = field(default=None, compare=False)
     flags: Flags = field(default=NO_FLAGS, compare=False)
+    checks_release: bool = field(default=False, compare=False)
+
+    def to_any_release(self) -> Access:
+        """For the tools that report a refused node as a finding, or that help to leave its release."""
+        return replace(self, checks_release=False)
 
 
 NO_AUTH = Access()
@@ -242,8 +249,25 @@ class Client:
             for args in self.setup:
                 self._socket.sendall(_pack(args))
                 self._reply(self._socket)
+            if self._access.checks_release:
+                self._check_release(self._socket)
             self._check_identity()
         return self._socket
+
+    def _check_release(self, connection: socket.socket) -> None:
+        """A node that does not answer INFO passes, so that the caller gets its own request's error."""
+        connection.sendall(_pack(("INFO", "server")))
+        self.request_count += 1
+        reply = self._reply(connection)
+        try:
+            if self._close_reason:
+                raise reply
+            if isinstance(reply, bytes):
+                lines = reply.decode(errors="replace").splitlines()
+                require_supported(show(self.address), parse_fields(lines))
+        except AdminError:
+            self.close()
+            raise
 
     def _check_identity(self) -> None:
         if (identify := self.identify) is None:

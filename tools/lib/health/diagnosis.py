@@ -27,6 +27,7 @@ ID_IN_USE = Kind(
 
 # Causes come before their effects, because a wait shows only the first finding.
 _RULES = (
+    releases.find,
     outages.find,
     bus.find,
     nodes.find,
@@ -36,7 +37,6 @@ _RULES = (
     autopilot.find,
     settings.find,
     indexes.find,
-    releases.find,
     archive.find,
 )
 
@@ -48,6 +48,8 @@ def diagnose(report: ClusterReport) -> list[Finding]:
         # Its view of the other members is outdated, so any further advice could be wrong.
         text = "This process stays out of the cluster, because another one has its node id; see its log"
         return [ID_IN_USE.found([entry], text)]
+    if old := releases.blocking(report):
+        return old
     found = [each for rule in _RULES for each in rule(report)]
     found = sorted(found + nodes.find_unready(report, found), key=lambda each: -each.severity)
     if worst(found) is Severity.CRITICAL:  # The autopilot may be waiting for something that cannot happen.

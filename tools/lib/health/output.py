@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from starling.tools.lib.client.connection import show
-from starling.tools.lib.health import autopilot, nodes, slots
-from starling.tools.lib.health.findings import Finding, Severity
+from starling.tools.lib.health import autopilot, nodes, releases, slots
+from starling.tools.lib.health.findings import Finding, Kind, Severity
 from starling.tools.lib.health.reports import ClusterReport
 from starling.tools.lib.health.slots import AGREEMENT, COVERAGE, describe_open
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.topology import Member
 
 _HEADINGS = {Severity.CRITICAL: "Problem", Severity.ERROR: "Error", Severity.WARNING: "Warning"}
 _TAGS = {Severity.CRITICAL: "ERR", Severity.ERROR: "ERR", Severity.WARNING: "WARNING"}
@@ -53,7 +54,14 @@ def check_lines(report: ClusterReport, findings: Sequence[Finding]) -> Iterator[
             yield f"primary {name} {len(member.slots)} slots {show_ranges(member.slots)}"
         else:
             yield f"replica {name} of {member.primary_id}"
-    kinds = {each.kind for each in findings}
+    if not releases.blocking(report):  # Otherwise nothing else was checked.
+        yield from _summary_lines(report, members, {each.kind for each in findings})
+    for finding in findings:
+        yield from tagged_lines(finding)
+
+
+def _summary_lines(report: ClusterReport, members: Sequence[Member], kinds: set[Kind]) -> Iterator[str]:
+    status = report.status
     if members and slots.VIEWS_DIFFER not in kinds:
         yield AGREEMENT
     if slots.OPEN_SLOTS in kinds:
@@ -64,5 +72,3 @@ def check_lines(report: ClusterReport, findings: Sequence[Finding]) -> Iterator[
         yield f"[{tag}] {autopilot.describe_autopilot(report)}."
     if status.voters and autopilot.NO_EXTRA_VOTER not in kinds:
         yield f"[OK] {autopilot.describe_voters(report)}."
-    for finding in findings:
-        yield from tagged_lines(finding)

@@ -8,7 +8,8 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TypeVar
 
-from starling.tools.lib.client.connection import Access, Client, ServerError, parse_fields, show
+from starling.tools.lib.client.connection import Access, Client, ServerError, info, parse_fields, show
+from starling.tools.lib.client.releases import is_too_old
 from starling.tools.lib.client.waiting import clock_s, sleep_unless
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.autopilot_status import (
@@ -52,10 +53,11 @@ def read_findings(
 
 def read_report(client: Client, access: Access, *, allows_redis: bool = False) -> ClusterReport:
     """Raises AdminError unless the node of `client` lists the members."""
+    access = access.to_any_release()
     try:
         status = _read_members(client, access)
-    except (UnsupportedError, ServerError):
-        if not allows_redis:
+    except (UnsupportedError, ServerError) as error:
+        if not (allows_redis or (isinstance(error, UnsupportedError) and is_too_old(info(client, "server")))):
             raise
         status = status_from_view(read_view(client, None))
     nodes, silent = ask_members(client, access, status, status.members, read_node)
@@ -120,6 +122,8 @@ def read_node(
         # At startup, its view is still that of its nodes.conf.
         fields["loading"], view, refusal = "1", [], ""
     found = NodeReport(fields, view, refusal)
+    if is_too_old(fields):
+        return found
     if with_details and (fields or view):
         settings = read_settings(client, with_libraries=member.slots > 0)
         found = replace(found, settings=replace(settings, node=member.name))

@@ -1,40 +1,46 @@
-"""Finds the members whose older release makes the others refuse some writes."""
+"""Finds the members whose release is too old for the other nodes and for the tools."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
+from starling.cluster.spec.version import OLDEST_RELEASE, UPGRADE_ADVICE
+from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.releases import is_too_old
+from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Severity
 from starling.tools.lib.health.reports import ClusterReport, names
 
-# Every rolling upgrade passes through this state, and `status --wait` would wait for an error to end.
 OLDER_RELEASE = Kind(
     "older-release",
-    Severity.WARNING,
-    "A member runs an older release, so the upgraded nodes refuse to write data that it cannot hold",
-    "Upgrade the node, or remove it from the cluster",
+    Severity.CRITICAL,
+    f"A member runs a release before {OLDEST_RELEASE}, which the nodes and tools of this release refuse",
+    UPGRADE_ADVICE,
 )
 
 
-def find(report: ClusterReport) -> Iterator[Finding]:
-    """Relies on the nodes that refuse the writes, which also know the release of a member that is down."""
-    older = {
-        node_id
-        for node in report.nodes.values()
-        for node_id in node.fields.get("cluster_older_release_ids", "").split()
-        # A node counts a member as old until it has heard from it after an upgrade.
-        if node_id not in report.nodes
-        or report.nodes[node_id].fields.get("starling_version") != node.fields.get("starling_version")
-    }
-    if members := [each for each in report.members if each.id in older]:
-        text = f"{_refused(report)} are refused until {names(members)} "
-        yield OLDER_RELEASE.found(members, text + f"{'are' if members[1:] else 'is'} upgraded")
+def find(report: ClusterReport) -> list[Finding]:
+    if not (old := _old_members(report)):
+        return []
+    text = f"{names(old)} {'run' if old[1:] else 'runs'} a release before {OLDEST_RELEASE}"
+    return [OLDER_RELEASE.found(old, f"{text}, which the nodes and tools of this release refuse")]
 
 
-def _refused(report: ClusterReport) -> str:
-    """Nodes of release 1.3 do not name the features, because they know only those that 1.2 lacks."""
-    lists = (node.fields.get("cluster_older_release_lacks", "") for node in report.nodes.values())
-    features = sorted({name for each in lists for name in each.split()})
-    if not features or "JSON" in features:
-        return "JSON writes and new search indexes"
-    return f"{' and '.join(features)} writes"
+def blocking(report: ClusterReport) -> list[Finding]:
+    """Like find(), unless only spares are old. The other rules would misread such a node's answers, or take
+    the refusal for a partition and advise a takeover.
+    """
+    old = _old_members(report)
+    is_blocked = any(each.slots or each.primary or each.id == report.status.myself for each in old)
+    return find(report) if is_blocked else []
+
+
+def _old_members(report: ClusterReport) -> list[MemberStatus]:
+    """A member's own answer counts first, because the others learn of its upgrade a moment later."""
+    lists = (node.fields.get("cluster_nodes_refused", "") for node in report.nodes.values())
+    refused = {address for each in lists for address in each.split(",")}
+
+    def is_old(member: MemberStatus) -> bool:
+        if member.version:
+            return is_too_old(report.of(member).fields)
+        return show(member.address).replace(":", ".") in refused  # CLUSTER INFO has no colons in values.
+
+    return list(filter(is_old, report.members))

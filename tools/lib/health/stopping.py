@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.lib.client.connection import key_count
 from starling.tools.lib.console.units import counted, first_few
+from starling.tools.lib.health import releases
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity, worst
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, NO_FAILOVER, Fitness, voter_ids
@@ -174,6 +175,8 @@ def lag_finding(primary: MemberStatus, gaps_bytes: Mapping[MemberStatus, int]) -
 
 def missing_facts(report: ClusterReport) -> list[Finding]:
     """Returns why the report answers the question for no member, and may not even list them all."""
+    if old := releases.blocking(report):
+        return old
     for member in report.members:
         if refusal := _refusal(report.of(member)):
             return [FORBIDDEN.found([member], f"{member.name} does not tell us its state: {refusal}")]

@@ -16,11 +16,13 @@ from starling.tools.lib.client.connection import (
     Client,
     LoadingError,
     ServerError,
+    info,
     key_count,
     parse_fields,
     show,
 )
 from starling.tools.lib.client.refusals import hidden_cluster
+from starling.tools.lib.client.releases import require_supported
 from starling.tools.lib.console.output import print_error
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.autopilot_status import (
@@ -136,8 +138,11 @@ class ClusterMonitor:
         self.autopilot: AutopilotStatus | None = None
         with closing(connect(self._reference)) as first:
             members = read_view(first, print_error, allows_standalone=True)
-            if members[0].is_standalone and (error := hidden_cluster(first)):
-                raise AdminError(error)
+            if members[0].is_standalone:
+                with suppress(ServerError):  # A standalone node has no findings that could say this.
+                    require_supported(show(entry), info(first, "server"))
+                if error := hidden_cluster(first):
+                    raise AdminError(error)
         self._status = status_from_view(members)
         self._verdict = Verdict()
         self._update_members(members)

@@ -14,7 +14,16 @@ from pathlib import Path
 
 from starling.tools.lib.autopilot.control import Control
 from starling.tools.lib.client.access import checked_password, login_of, read_secret
-from starling.tools.lib.client.connection import Access, Address, Client, ServerError, UnreachableError
+from starling.tools.lib.client.connection import (
+    Access,
+    Address,
+    Client,
+    ServerError,
+    UnreachableError,
+    info,
+    show,
+)
+from starling.tools.lib.client.releases import require_supported
 from starling.tools.lib.client.waiting import when_loaded
 from starling.tools.lib.console.interrupts import signals_deferred
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
@@ -45,6 +54,7 @@ machine's CPUs, and a node that is waiting for a CPU must not be considered dead
 """
 _TIMEOUT_S = 60.0
 """How long a node may take to reply. A hundred nodes that start on a few CPUs slow each other down."""
+_PROBE_TIMEOUT_S = 1.0
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "redis.conf")
@@ -256,6 +266,7 @@ class LocalCluster:
 
     def _restart(self, previous: Layout, timeout_s: float) -> None:
         self.adopt_running()
+        self.check_releases()
         missing = [node_dir for node_dir in self.node_dirs if node_dir.pid() is None]
         if not missing:
             port = self.node_dirs[0].port
@@ -282,6 +293,14 @@ class LocalCluster:
             if self.was_stopped:
                 self._stop(missing)
             raise
+
+    def check_releases(self) -> None:
+        """Raises AdminError if a running node is too old for the nodes that we would start."""
+        for node_dir in filter(NodeDir.pid, self.node_dirs):
+            address = HOST, node_dir.port
+            client = Client(address, self._access_to(node_dir), timeout_s=_PROBE_TIMEOUT_S)
+            with suppress(ServerError, UnreachableError), closing(client):
+                require_supported(show(address), info(client, "server"))
 
     def _start_members(self, interim: Mapping[NodeDir, Mapping[str, str]]) -> None:
         """Starts the nodes, and saves the settings of those that answer, even if others do not."""

@@ -1,19 +1,53 @@
-"""Diagnoses members of an older release. tests/e2e/test_upgrade_json.py does so with real ones."""
+"""Diagnoses members whose release the nodes and tools refuse."""
 
-from tests.tools.lib.health.reported import codes, findings
+import pytest
 
-BLAMES_THE_REPLICA = {"starling_version": "1.4.0", "cluster_older_release_ids": "b" * 40}
+from starling.cluster.commands.server import info
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE, UPGRADE_ADVICE
+from starling.tools.lib.health.diagnosis import diagnose
+from starling.tools.lib.health.reports import ClusterReport, NodeReport, status_from_view
+from starling.tools.lib.nodes.topology import parse_nodes
+from tests.support.managed import stable_cluster
+from tests.tools.admin.autopilot.addresses import at
+from tests.tools.lib.health.reported import LINES, codes, findings
+from tests.tools.lib.health.staging import Operator
+
+CURRENT = {"starling_version": "2.0.0"}
+REFUSES_THE_REPLICA = CURRENT | {"cluster_nodes_refused": "10.0.0.9.7000,10.0.0.2.7000"}
+
+
+@pytest.mark.parametrize("version", ["1.4.0", "1.10.0", "2.0.0rc1", None])
+def test_a_supported_release_and_redis_are_no_finding(version):
+    assert codes(CURRENT, {"starling_version": version} if version else {}, {}) == []
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "1.3.9"])
+def test_a_refused_member_hides_the_findings_that_its_refusal_causes(version):
+    [found] = findings(CURRENT | {"cluster_not_ready": "a reason"}, {"starling_version": version}, {})
+    assert found.text.startswith("10.0.0.2:7000 runs a release before 1.4")
+    assert [each.action for each in found.remedies] == [UPGRADE_ADVICE]
 
 
 def test_a_member_that_was_just_upgraded_is_not_blamed():
-    assert codes(BLAMES_THE_REPLICA, {"starling_version": "1.4.0"}, {}) == []
+    assert codes(REFUSES_THE_REPLICA, CURRENT, {}) == []
 
 
-def test_an_older_release_does_not_hide_that_a_node_is_not_ready():
-    old = {"starling_version": "1.2.0", "cluster_not_ready": "a reason"}
-    assert codes(BLAMES_THE_REPLICA, old, {}) == ["older-release", "not-ready"]
+def test_the_nodes_name_a_refused_member_that_does_not_answer():
+    view = parse_nodes(f"{LINES[0].format('myself,')}\n{LINES[1].format('')}\n", ("10.0.0.1", 7000))
+    nodes = {view[0].id: NodeReport(REFUSES_THE_REPLICA, view)}
+    [found] = diagnose(ClusterReport(status_from_view(view), nodes, {view[1].id: "does not answer"}))
+    assert (found.kind.code, *found.nodes) == ("older-release", view[1].id)
 
 
-def test_the_finding_names_the_refused_writes():
-    [found] = findings(BLAMES_THE_REPLICA | {"cluster_older_release_lacks": "BLOOM"}, {}, {})
-    assert found.text == "BLOOM writes are refused until 10.0.0.2:7000 is upgraded"
+@pytest.mark.slow
+def test_what_the_subcommands_say_about_a_refused_cluster(starling, monkeypatch):
+    cluster = stable_cluster(6, replicas=1)
+    entry = at(cluster.hosts[0])
+    monkeypatch.setattr(info, "STARLING_VERSION", "1.3.0")
+    Operator(starling, cluster).sees("older-release", entry)
+    assert UPGRADE_ADVICE in starling(cluster, f"status {entry} --check", code=3).out
+    assert "[OK]" not in starling(cluster, f"check {entry}", code=1).out
+    assert UPGRADE_ADVICE in starling(cluster, f"status {entry} --can-stop {entry}", code=3).out
+    for line in f"status {entry} --wait", f"scale {entry} --shards 4", f"fix {entry}", f"info {entry}":
+        assert UNSUPPORTED_RELEASE in starling(cluster, line, code=1).err
+    assert starling(cluster, f"call {entry} PING", code=0).out.count("PONG") == 6
