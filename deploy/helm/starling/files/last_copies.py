@@ -1,4 +1,5 @@
-"""Exits with code 1 if a rolling update would stop a shard's last live copy, or a voter that is needed.
+"""Exits with code 1 if a rolling update would stop a shard's last live copy, or a voter that is needed,
+or if the running pods are too old for it.
 
 Usage: last_copies.py PODS WAIT_SECONDS STATUS_COMMAND...
 
@@ -83,12 +84,25 @@ def danger(status: dict[str, Any], pods: int) -> str:
     return ""
 
 
+def refusal(status: dict[str, Any]) -> str:
+    """Returns why the restarted pods would refuse the running ones, or ""."""
+    for finding in status.get("findings", ()):
+        # The command of 1.4 uses this code for a warning.
+        if (finding["code"], finding["severity"]) == ("older-release", "critical"):
+            return f"{finding['text']}. {finding['remedies'][0]['action']}."
+    return ""
+
+
 def main(pods: str, wait_s: str, *status_command: str) -> int:
     deadline_s = time.monotonic() + float(wait_s)
     found = ""
     while True:
         done = subprocess.run(status_command, stdout=subprocess.PIPE, check=False)
-        if done.returncode == 0 and not (found := danger(json.loads(done.stdout), int(pods))):
+        status = json.loads(done.stdout) if done.returncode == 0 else None
+        if status and (refused := refusal(status)):
+            print(f"{refused} Nothing was changed.")
+            return 1
+        if status and not (found := danger(status, int(pods))):
             print("The rolling update stops no shard's last live copy.")
             return 0
         if time.monotonic() >= deadline_s:
