@@ -27,7 +27,9 @@ from tests.support.shadow import shadowing
 pytest_plugins = ["tests.stages"]
 
 # By default, a failed assertion shows its values only in a test file, and not in the helpers beside it.
-pytest.register_assert_rewrite("tests.apps", "tests.cluster", "tests.e2e", "tests.peers", "tests.tools")
+pytest.register_assert_rewrite(
+    *(f"tests.{name}" for name in ("apps", "cluster", "e2e", "peers", "stored", "tools"))
+)
 
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
 settings.load_profile("starling")

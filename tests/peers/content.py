@@ -26,8 +26,10 @@ def content(server: ServerProcess, *, counters: bool = True, databases: int = DA
             client.response_callbacks.clear()
             ask = client.execute_command
             for key in ask("KEYS", "*"):
-                found[database, key] = _value(ask, key, counters), ask("PEXPIRETIME", key)
-            found["functions"] = sorted(_map(each)[b"library_code"] for each in ask("FUNCTION LIST WITHCODE"))
+                found[database, key] = value_of(ask, key, counters), ask("PEXPIRETIME", key)
+            found["functions"] = sorted(
+                as_map(each)[b"library_code"] for each in ask("FUNCTION LIST WITHCODE")
+            )
     return found
 
 
@@ -43,11 +45,11 @@ def assert_equal(one: ServerProcess, other: ServerProcess, *, counters: bool = T
             )
 
 
-def _map(flat: list[Any]) -> dict[bytes, Any]:
+def as_map(flat: list[Any]) -> dict[bytes, Any]:
     return dict(zip(flat[::2], flat[1::2], strict=True))
 
 
-def _value(ask: Any, key: bytes, counters: bool) -> Any:
+def value_of(ask: Any, key: bytes, counters: bool = True) -> Any:
     match ask("TYPE", key):
         case b"string":
             value = ask("GET", key)
@@ -60,10 +62,10 @@ def _value(ask: Any, key: bytes, counters: bool) -> Any:
         case b"zset":
             return [
                 (member, float(score))
-                for member, score in _map(ask("ZRANGE", key, 0, -1, "WITHSCORES")).items()
+                for member, score in as_map(ask("ZRANGE", key, 0, -1, "WITHSCORES")).items()
             ]
         case b"hash":
-            fields = _map(ask("HGETALL", key))
+            fields = as_map(ask("HGETALL", key))
             try:
                 times = ask("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)
             except redis.ResponseError:
@@ -71,17 +73,17 @@ def _value(ask: Any, key: bytes, counters: bool) -> Any:
             return {
                 field: (value, at_ms) for (field, value), at_ms in zip(fields.items(), times, strict=True)
             }
-    info = _map(ask("XINFO", "STREAM", key, "FULL", "COUNT", 0))
+    info = as_map(ask("XINFO", "STREAM", key, "FULL", "COUNT", 0))
     return (
         {name: info[name] for name in _STREAM_FIELDS},
         info[b"max-deleted-entry-id"] if counters else None,
         {name: info.get(name, default) for name, default in PRODUCER_DEFAULTS.items()},
-        [_group(_map(group), counters) for group in info[b"groups"]],
+        [_group(as_map(group), counters) for group in info[b"groups"]],
     )
 
 
 def _group(info: dict[bytes, Any], counters: bool) -> Any:
-    consumers = [_map(each)[b"name"] for each in info[b"consumers"] if counters or _map(each)[b"pending"]]
+    consumers = [as_map(each)[b"name"] for each in info[b"consumers"] if counters or as_map(each)[b"pending"]]
     read = info[b"entries-read"] if counters else None
     return info[b"name"], info[b"last-delivered-id"], read, info[b"pending"], consumers
 
