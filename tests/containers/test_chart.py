@@ -11,7 +11,7 @@ import yaml
 from tests.containers.chart import IMAGE, TLS, config_of, helm, options_of, pod_of, render
 from tests.containers.engine import run
 from tests.containers.release import CHART
-from tests.support import releases
+from tests.stored.samples import unpack
 
 __all__ = ["helm", "render"]
 
@@ -247,9 +247,9 @@ def test_an_existing_release_can_opt_into_the_budget_and_override_parts_of_it(re
 
 
 def test_an_upgrade_from_the_first_chart_changes_nothing_in_the_statefulset(render, tmp_path):
-    releases.unpack(releases.FIRST_SELF_MANAGING, tmp_path, "deploy")
+    unpack(3, "chart", tmp_path)
     values = {"resources": {"limits": {"memory": "1Gi"}}, "image": {"tag": "same"}}
-    old = render(chart=tmp_path / "deploy/helm/starling", **values)
+    old = render(chart=tmp_path / "starling", **values)
     # --reuse-values leaves out the later defaults.
     values |= {"auth": {"mountPassword": None}, "config": {"activedefrag": None}}
     new = render("cache", "shop", "--is-upgrade", **values)["StatefulSet"]["spec"]

@@ -21,7 +21,7 @@ from tests.containers.engine import run, wait_for
 from tests.containers.kubernetes import REPOSITORY, TAG
 from tests.containers.release import CHART, NAME, TIMEOUT_S, WAIT, Release
 from tests.containers.upgrade import unpack_latest
-from tests.support import releases
+from tests.stored.samples import unpack
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("kubernetes")]
 
@@ -314,10 +314,10 @@ def test_without_volumes_a_rolling_upgrade_keeps_the_data(kubernetes):
 @long
 @pytest.mark.release
 def test_a_release_of_the_first_chart_upgrades_and_recovers_from_a_bad_directive(kubernetes, images):
-    releases.unpack(releases.FIRST_SELF_MANAGING, images, "deploy")  # The sandbox can read this folder.
+    unpack(3, "chart", images / "first")  # The sandbox can read this folder.
     release = Release(kubernetes, "earlier")
     try:
-        release.install(chart=images / "deploy/helm/starling")
+        release.install(chart=images / "first/starling")
         pods = release.pods()
         release.upgrade("shards=3")
         assert release.pods() == pods

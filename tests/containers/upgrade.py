@@ -10,7 +10,7 @@ from tests.support import releases
 def unpack_latest(folder):
     """Unpacks the latest release into a new folder, with a Dockerfile that makes the pure-Python build."""
     folder.mkdir()
-    releases.unpack(releases.LATEST, folder)
+    releases.unpack(folder)
     # Compiling it would take minutes, and the stand-in base image holds the build of the present sources.
     dockerfile = folder / "Dockerfile"
     uncompiled = "RUN rm -rf starling/compiled && STARLING_HOT_PATH=interpreted pip wheel"

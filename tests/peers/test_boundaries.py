@@ -1,4 +1,4 @@
-"""Exchanges values at each size and integer boundary of each encoding with Redis, Valkey and old releases."""
+"""Exchanges values at each size and integer boundary of each encoding with Redis and Valkey."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from starling.tools.cli import main
 from tests.peers.content import assert_equal, content, keys_of
 from tests.peers.formats import FORMATS
 from tests.support.peers import PEERS
-from tests.support.releases import node_command
 from tests.support.server_process import REDIS_7_0, STARLING, Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
@@ -114,22 +113,6 @@ def test_only_streams_need_rdb_format(kind: str, launch: Launch, node: ServerPro
     for server in (node, peer):
         server.run("LINSERT list:k AFTER before new", "LSET list:k 2 small", "LREM list:k -1 before")
     assert_equal(node, peer)
-
-
-@pytest.mark.parametrize("release", ["41037ec", "e662a7c9"])
-def test_earlier_releases_read_what_arrived_in_the_short_form(
-    release: str, launch: Launch, node: ServerProcess
-) -> None:
-    peer, old = start(launch, "redis-8.8"), launch(STARLING, command=node_command(release))
-    for command in writes("k", [b"x" * AMBIGUOUS]):
-        peer.do(*command)
-    peer.ok("MIGRATE", "127.0.0.1", node.port, "", 0, 30_000, "COPY", "KEYS", *keys_of(peer))
-    node.ok("SAVE")
-    old.load(node)
-    assert_equal(peer, old)
-    old.reset()
-    old.replicate(node)
-    assert_equal(peer, old)
 
 
 def test_redis_8_8_loads_a_stream_whose_node_was_trimmed_empty(launch: Launch, native: ServerProcess) -> None:

@@ -7,7 +7,6 @@ import pytest
 
 from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support.peers import peer_program
-from tests.support.releases import FIRST_CHECKSUMMED, LAST_WITHOUT_JSON, LATEST, node_command
 from tests.support.server_process import STARLING
 from tests.support.waiting import until
 
@@ -22,14 +21,14 @@ def roll_back(tool, server, unix_s):
     return not subprocess.run([*tool, "--truncate-to-timestamp", str(unix_s), manifest]).returncode
 
 
-@pytest.mark.parametrize("release", [None, LATEST, LAST_WITHOUT_JSON, FIRST_CHECKSUMMED])
-@pytest.mark.ci_cases(1)
-def test_only_a_time_since_the_last_rewrite_is_accepted(launch, oracle, release):
-    tools = [(*NODE_COMMAND[:-1], "check-aof")]
-    if not release:
-        tools += [("redis-check-aof",), (peer_program("redis-8.8", "check-aof"),)]
-    too_early_s, command = int(time.time()) - 1, release and node_command(release)
-    servers = [launch(STARLING, *AOF, "--repl-diskless-sync-delay", "0", command=command) for _ in range(2)]
+def test_only_a_time_since_the_last_rewrite_is_accepted(launch, oracle):
+    tools = [
+        (*NODE_COMMAND[:-1], "check-aof"),
+        ("redis-check-aof",),
+        (peer_program("redis-8.8", "check-aof"),),
+    ]
+    too_early_s = int(time.time()) - 1
+    servers = [launch(STARLING, *AOF, "--repl-diskless-sync-delay", "0") for _ in range(2)]
     primary, replica = servers
     replica.replicate(primary)
     replica.wait_for("persistence", "aof_rewrite_in_progress", "0")

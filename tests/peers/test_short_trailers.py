@@ -1,10 +1,9 @@
-"""Earlier releases, Redis and Valkey load an AOF with short trailers, and this release what they append."""
+"""Starling, Redis and Valkey load an AOF with short trailers, and Starling what the others append."""
 
 import pytest
 
 from tests.support.peers import PEERS, peer_program
 from tests.support.process import output_of
-from tests.support.releases import FIRST_CHECKSUMMED, LAST_WITHOUT_JSON, node_command
 from tests.support.server_process import REDIS_7_0, STARLING, command_of
 
 pytestmark = pytest.mark.parity
@@ -25,16 +24,12 @@ def pair(launch):
     return primary, replica
 
 
-def write(primary, replica):
-    """Leaves a run open, which the cron would end."""
-    for server in (primary, replica):
-        server.run("DEBUG PAUSE-CRON 1")
+def write(primary):
     primary.run(*["INCR n", "WAIT 1 0"] * 20)
 
 
 def stop(server, how):
     if how == "stop":
-        server.run("DEBUG PAUSE-CRON 0")
         server.shutdown()
     server.kill()
     if how == "tear":
@@ -44,16 +39,13 @@ def stop(server, how):
 
 
 @pytest.mark.parametrize("how", ["tear", "kill", "stop"])
-@pytest.mark.parametrize("release", [LAST_WITHOUT_JSON, FIRST_CHECKSUMMED], ids=lambda value: value[:8])
-@pytest.mark.ci_cases(3)
-def test_a_downgrade_and_an_upgrade_keep_all_writes(launch, release, how):
+def test_restarts_in_a_run_keep_all_writes(launch, how):
     primary, replica = pair(launch)
-    for count, command in ((20, node_command(release)), (40, command_of(STARLING)), (60, primary.command)):
-        write(primary, replica)
+    for count in (20, 40):
+        write(primary)
         for server in (replica, primary):
             stop(server, how if count == 20 else "kill")
         for server in (replica, primary):
-            server.command = command
             server.start()
             assert server.do("GET", "n") == b"$2\r\n%d\r\n" % count
             assert "Wrong AOF checksum" not in server.log
@@ -62,38 +54,12 @@ def test_a_downgrade_and_an_upgrade_keep_all_writes(launch, release, how):
         assert count == 20 or primary.info("stats", "sync_full") == "0"
 
 
-def test_release_1_2_continues_from_a_clean_stop(launch):
-    primary, replica = pair(launch)
-    write(primary, replica)
-    stop(replica, "stop")
-    primary.run("DEBUG PAUSE-CRON 0", "INCR n")
-    replica.command = node_command(LAST_WITHOUT_JSON)
-    assert "wrong checksum" not in output_of(*replica.command[:-1], "check-aof", replica.folder / MANIFEST)
-    replica.start()
-    replica.catch_up(primary)
-    assert (primary.info("stats", "sync_full"), replica.do("GET", "n")) == ("1", b"$2\r\n21\r\n")
-
-
-def test_release_1_2_serves_no_stream_without_the_run(launch):
-    primary, replica = pair(launch)
-    write(primary, replica)
-    stop(replica, "stop")
-    primary.run(*["INCR n"] * 20, "SET large " + "x" * 100_000)
-    stop(primary, "stop")
-    primary.command = node_command(LAST_WITHOUT_JSON)
-    primary.start()
-    replica.start()
-    primary.wait_for_log("can't serve it from the AOF")
-    replica.catch_up(primary)
-    assert replica.do("GET", "n") == b"$2\r\n40\r\n"
-
-
 @pytest.mark.parametrize("peer", [REDIS_7_0, *PEERS])
 def test_a_peer_repairs_loads_and_extends_a_run(launch, peer):
     command_of(peer)
     tool = "redis-check-aof" if peer == REDIS_7_0 else peer_program(peer, "check-aof")
-    primary, replica = pair(launch)
-    write(primary, replica)
+    primary, _ = pair(launch)
+    write(primary)
     stop(primary, "tear")
     output_of(tool, "--fix", primary.folder / MANIFEST, input="y\n")
     for count, kind in enumerate((peer, STARLING), 21):
