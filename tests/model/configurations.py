@@ -1,9 +1,7 @@
 """The bounded configurations of failover.pml, and the outcome that each must have.
 
 - Each `without-` configuration turns off one rule, and must lose a write or elect two winners. Every rule has
-  one. Three rules matter only beside a primary of release 1.0, which counts acks from any epoch.
-- The `old-` configurations have the rules of release 0.4, without a list of voters. They lose a write when
-  two voters change at once, but not when one does.
+  one. Three rules are second safeguards, which matter only if a replica's acks count in any epoch.
 - The `reaches-` configurations show that the rules do not block everything, such as a successor's write.
 
 To save states, `search.pml` sorts interchangeable voters, clears state that no rule reads again, lets idle
@@ -27,10 +25,10 @@ RULES = (
     "SAVED_FAILED_CHECK", "PROVEN_CANDIDATE", "COMPARISON", "NO_EARLY_SYNC", "IN_SYNC_WITNESS",
     "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS",
 )  # fmt: skip
-OLD_RULES = "MERGED_RECORDS", "MERGED_FENCES"
-"""Release ffe939d4 had only these, for the winner of an election."""
-RULES_OF_1_0 = tuple(each for each in RULES if each not in ("KNOWN_EPOCH", "FRESH_ACKS"))
-"""Some rules matter only without these two, as beside a primary of release 1.0."""
+ANY_EPOCH_ACKS = tuple(each for each in RULES if each not in ("KNOWN_EPOCH", "FRESH_ACKS"))
+"""The second safeguards must hold without these two rules, because a crash can make a replica forget the
+epoch.
+"""
 GOALS = (
     "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION",
     "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST", "ELECTION_BY_NEW_MEMBERS", "HAND_OVER",
@@ -63,8 +61,6 @@ class Configuration:
     """How often an unsharded cluster's voters may change, and which of nodes 0 to 4 may join or leave."""
     restarts: str = ""
     """For each of up to three successive restarts, the nodes that it may hit."""
-    b_fails_over: bool = False
-    """Under the old rules: whether the second list results from the election of node 4 to replace node 3."""
     rules: tuple[str, ...] = RULES
     goal: str = ""
     outcome: str = HOLDS
@@ -80,11 +76,11 @@ class Configuration:
         return {_name("reaches", goal): replace(self, goal=goal, outcome="goal reached") for goal in goals}
 
     def constants(self) -> dict[str, int]:
-        lists, is_old = _bitmaps(self.lists), self.rules == OLD_RULES
+        lists = _bitmaps(self.lists)
         member_changes, changing = self.unsharded or (0, "")
         return {
             "NODES": max(0b111, *lists, *_bitmaps(changing)).bit_length(),
-            "PROPOSERS": 0 if is_old else self.proposers * (len(lists) - 1),
+            "PROPOSERS": self.proposers * (len(lists) - 1),
             "CHANGES": len(lists) - 1,
             **{f"LIST_{number}": each for number, each in enumerate([*lists, 0, 0][:3])},
             "CANDIDATES": sum(each << 3 * index for index, each in enumerate(_bitmaps(self.candidates))),
@@ -98,9 +94,7 @@ class Configuration:
             "MEMBER_CHANGES": member_changes,
             "CHANGING": sum(_bitmaps(changing)),
             "RESTARTS": sum(each << 10 * index for index, each in enumerate(_bitmaps(self.restarts))),
-            "B_FAILS_OVER": self.b_fails_over,
             "ALL_RULES": self.rules == RULES,
-            "OLD_RULES": is_old,
             **{each: each in self.rules for each in RULES},
             **{each: each == self.goal for each in GOALS},
         }
@@ -116,9 +110,8 @@ def _bitmaps(sets: str) -> list[int]:
 
 _ONE_FAILOVER = Configuration("1", 1, "345 567")
 _REELECTION = Configuration("1 0 2", 1, "34567")
-_REELECTION_IN_1_0 = replace(_REELECTION, rules=RULES_OF_1_0)
+_REELECTION_ANY_EPOCH = replace(_REELECTION, rules=ANY_EPOCH_ACKS)
 _STALE_LISTS = Configuration("1", 1, "34567 56789", interleaved=True)
-_OLD = Configuration("1", 1, rules=OLD_RULES)
 _WITHDRAWALS = Configuration("1 0 2", 1, "345", withdrawals=True)
 _GROWING = Configuration("1", 1, "012", unsharded=(2, "34"))
 _RIVAL_LISTS = Configuration("1 2", 2, "34", unsharded=(2, "34"))
@@ -126,7 +119,7 @@ _VOTER_REPLACED = Configuration("1", 1, "3", unsharded=(2, "34"), restarts="3")
 _TWO_RESTARTS = Configuration("1 02", 1, "3", restarts="012 012")
 _THREE_RESTARTS = Configuration("12", 0, "3", restarts="012 012 012")
 _RESTART_AND_RIVAL = Configuration("1 0 2", 1, "3", restarts="012")
-_REPLICA_RESTARTS_IN_1_0 = replace(_RESTART_AND_RIVAL, restarts="2", rules=RULES_OF_1_0)
+_REPLICA_RESTARTS_ANY_EPOCH = replace(_RESTART_AND_RIVAL, restarts="2", rules=ANY_EPOCH_ACKS)
 _VOTER_RESTARTS = replace(_ONE_FAILOVER, restarts="34567")
 _RESTART_IN_EPOCH = Configuration("1 0 2", 0, "345", same_epoch=True, restarts="345")
 
@@ -139,14 +132,6 @@ QUICK = {
     "three-to-five": Configuration("1 02", 1, "034 03456"),
     "five-to-three": Configuration("1 02", 1, "03456 034"),
     "all-voters-replaced": Configuration("1 02", 1, "03456 12789"),
-    # The two holes of the old rules, and the nearest configurations that lack their causes.
-    "old-two-failovers": replace(
-        _OLD, candidates="1 0", lists="03567 04567", b_fails_over=True, outcome=LOST
-    ),
-    "old-one-failover": replace(_OLD, candidates="1 0"),
-    "old-two-voters-join": replace(_OLD, lists="034 03456", outcome=LOST),
-    "old-two-voters-leave": replace(_OLD, lists="03456 034", outcome=LOST),
-    "old-one-voter-joins": replace(_OLD, lists="0345 03456"),
     **Configuration("1", 1, "345 456").needs("NUMBERED_ANSWERS"),
     **_ONE_FAILOVER.needs("FREEZE", "MERGED_RECORDS", "MERGED_FENCES", "LIST_WITH_KNOWLEDGE"),
     **Configuration("1 0", 1, "034 5", grant=2).needs("MERGED_CLAIMS"),
@@ -157,7 +142,7 @@ QUICK = {
     **Configuration("1", 1, "034 345").needs("KNOWN_RECORD_FENCE"),
     **Configuration("1 2", 2, "034").needs("SHARD_RECORD"),
     **Configuration("1 2", 1, "3 4").needs("SHARD_FENCE"),
-    **_REELECTION_IN_1_0.needs("NEW_TERM_RECORD", "NO_RIVAL_DATA"),
+    **_REELECTION_ANY_EPOCH.needs("NEW_TERM_RECORD", "NO_RIVAL_DATA"),
     **_REELECTION.reaches(
         "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION"
     ),
@@ -205,9 +190,9 @@ ALL = {
     "two-restarts": _TWO_RESTARTS,
     **_TWO_RESTARTS.needs("IN_SYNC_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS"),
     "restart-and-rival": _RESTART_AND_RIVAL,
-    "overtaken-winner-in-1.0": _REELECTION_IN_1_0,
-    "replica-restarts-in-1.0": _REPLICA_RESTARTS_IN_1_0,
-    **_REPLICA_RESTARTS_IN_1_0.needs("SAVED_SOURCE"),
+    "overtaken-winner-any-epoch": _REELECTION_ANY_EPOCH,
+    "replica-restarts-any-epoch": _REPLICA_RESTARTS_ANY_EPOCH,
+    **_REPLICA_RESTARTS_ANY_EPOCH.needs("SAVED_SOURCE"),
     **_RESTART_AND_RIVAL.needs("NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS"),
     "voter-restarts": _VOTER_RESTARTS,
     **_VOTER_RESTARTS.needs("SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE"),

@@ -36,7 +36,6 @@
 #define AUTHOR(r)       candidate[TERM(r)]
 
 /* A round collects answers, each with its sender's list number. Rounds 1 to 3 are the elections. */
-#define B_ROUND         0
 #define RECORD_ROUND(n) (4 + n)
 #define CHANGE_ROUND(n) (7 + n - NODES)
 #define ANSWER(round, list) BIT(3 * (round) + list)
@@ -82,12 +81,6 @@ byte comparing;         /* The restarted primaries that do not serve yet. */
 byte chosen;            /* The replicas that such a primary has asked to take over. */
 byte last_record[SHARD], last_in_sync[SHARD];
 
-/* Only for the old rules. Node B is the primary of shard b, and node B2 is its replica. */
-#define B               3
-#define B2              4
-byte doubts_b, rounds_without_b;
-bit b_is_replaced;
-
 byte running = NOBODY;  /* Unless INTERLEAVED, only this round goes on until it has its majority. */
 byte x;                 /* The argument of the current step. */
 hidden int i, j, k, count, size, ok, found;
@@ -105,7 +98,6 @@ hidden byte name[ALL];  /* Trails show these numbers, because sorting moves the 
 
 inline close_round(round) {
     for (i : 0 .. NODES - 1) { node[i].answers = node[i].answers & ~ANSWERS(round) }
-    rounds_without_b = rounds_without_b & ~BIT(round)
 }
 
 /* Sets `ok` if this answer completes a majority. The collector may have any list, however stale. */
@@ -121,8 +113,7 @@ inline answer(round) {
             found = found || node[i].list == j;
             WHEN(HAS(node[i].listed, j))
                 size++;
-                count = count + ((node[i].answers & (NUMBERED_ANSWERS -> ANSWER(round, j) : ANSWERS(round)))
-                                 && !(i == B && HAS(rounds_without_b, round)))
+                count = count + ((node[i].answers & (NUMBERED_ANSWERS -> ANSWER(round, j) : ANSWERS(round))) != 0)
             END
         }
         ok = ok || found && 2 * count > size
@@ -134,8 +125,6 @@ inline answer(round) {
     END;
     running = (ok || INTERLEAVED -> NOBODY : round)
 }
-
-inline report_doubts(round) { rounds_without_b = rounds_without_b | HAS(doubts_b, me) << (round) }
 
 /* Claims (slots/ownership.py) */
 
@@ -197,9 +186,7 @@ inline propose(set) {
     printf("%d proposes record %d of term %d with member bitmap %d\n", me, proposed[me], role[me], k);
     ADD(my.records, proposed[me]);
     ADD(waiting, me);
-    close_round(RECORD_ROUND(me));
-    /* Under the old rules, the primary always counts itself, with the one vote of shard a. */
-    WHEN(OLD_RULES) node[0].answers = node[0].answers | ANSWERS(RECORD_ROUND(me)) END
+    close_round(RECORD_ROUND(me))
 }
 
 /* Sets `ok` unless a fence is above the term. Without SHARD_FENCE, a merged fence names only a primary, and
@@ -236,7 +223,6 @@ inline store(r) {
         printf("%d stores record %d under list %d\n", name[me], r, my.list);
         RAISE(my.claim, TERM(r));
         ADD(my.records, r);
-        report_doubts(RECORD_ROUND(AUTHOR(r)));
         answer(RECORD_ROUND(AUTHOR(r)));
         WHEN(ok) agree(AUTHOR(r)) END
     END
@@ -250,7 +236,7 @@ inline find_record(primary) {
         WHEN(HAS(my.records, i))
             ok = SHARD_RECORD || AUTHOR(i) == primary || HAS(members[i], primary);
             for (j : 1 .. 3) {
-                ok = ok || !OLD_RULES && HAS(my.fences, j) &&
+                ok = ok || HAS(my.fences, j) &&
                            candidate[j] == primary && REPLACES(j) == AUTHOR(i)
             }
             found = (ok -> i : (found != NOBODY && AUTHOR(found) == AUTHOR(i) -> NOBODY : found))
@@ -296,7 +282,7 @@ inline win(e) {
     WHEN(NEW_TERM_RECORD && e != GRANT) agreed[me] = 0 END
 }
 
-#define MAY_VOTE(e)     (phase[e] == ASKING && MAY_ANSWER(e) && !(OLD_RULES && me < SHARD))
+#define MAY_VOTE(e)     (phase[e] == ASKING && MAY_ANSWER(e))
 #define NAMES(r, n)     (AUTHOR(r) == n || HAS(members[r], n))
 #define HAS_RIVAL_DATA(n, r) (HAS(members[r], n) && synced_at[n] < TERM(r) && \
     candidate[synced_at[n]] != AUTHOR(r) && !HAS(chosen, n))
@@ -331,7 +317,6 @@ inline vote(e) {
         RAISE(my.claim, basis[e]);
         ADD(my.voted, e); ADD(my.fences, e); RAISE(my.epoch, EPOCH(e));
         WHEN(found != NOBODY && (TERM(found) > 0 || LEARNS_RECORDS)) RAISE(newest[e], found) END;
-        WHEN(!IS_REELECTION(e)) report_doubts(e) END;
         answer(e);
         WHEN(ok)
             decide(e);
@@ -402,18 +387,6 @@ inline adopt(n, p) {
     WHEN(LIST_WITH_KNOWLEDGE) merge(n, p) END;
     node[n].list = node[p].list; node[n].frozen = false;
     WHEN(EPOCH_FLOOR) node[n].floor = node[n].epoch END
-}
-
-/* The old rules. A list is a node's view of the slot owners, and changes by gossip alone. */
-
-#define MAY_SEE_OWNERS  (my.list < CHANGES && HAS(my.listed, 1) && (!B_FAILS_OVER || b_is_replaced))
-
-inline vote_for_b2() {
-    printf("%d votes for %d to replace %d\n", me, B2, B);
-    ADD(doubts_b, me);
-    merge(B2, me);
-    answer(B_ROUND);
-    b_is_replaced = ok
 }
 
 /* Replication (engine/write_acks.py) */

@@ -84,7 +84,7 @@ inline forget() {
 inline sort_voters() {
     i = SHARD;
     do
-    :: B_FAILS_OVER || UNSHARDED || i >= NODES - 1 -> break
+    :: UNSHARDED || i >= NODES - 1 -> break
     :: else ->
         if
         :: KEY(i) > KEY(i + 1) || KEY(i) == KEY(i + 1) && node[i].answers > node[i + 1].answers ->
@@ -148,10 +148,6 @@ proctype Member() provided (!is_over) {
 #if RESTARTS
         :: ANY_4(MAY_RESTART); d_step { restart(x) }
         :: ANY_8(MAY_COMPARE); d_step { compare(x) }; WHEN(x) ANY_4(MAY_KEEP); d_step { keep_data_of(x) } END
-#endif
-#if OLD_RULES
-        :: d_step { MAY_SEE_OWNERS -> printf("%d sees the new slot owners\n", name[me]); my.list++ }
-        :: d_step { B_FAILS_OVER && !b_is_replaced && me > B2 && MAY_ANSWER(B_ROUND) -> vote_for_b2() }
 #endif
         fi;
         d_step { acknowledge(); check(); forget(); sort_voters(); is_over = is_over || IS_SETTLED }

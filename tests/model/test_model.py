@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.model.configurations import ALL, GOALS, QUICK, RULES, RULES_OF_1_0
+from tests.model.configurations import ALL, ANY_EPOCH_ACKS, GOALS, QUICK, RULES
 from tests.model.spin import IncompleteSearchError, search
 
 pytestmark = [
@@ -35,7 +35,7 @@ def test_the_search_has_the_expected_outcome(name):
 def test_every_rule_and_goal_has_a_configuration():
     rule_sets = [{*each.rules} for each in ALL.values()]
     for rule in RULES:
-        assert any({*rules} - {rule} in rule_sets for rules in (RULES, RULES_OF_1_0) if rule in rules), rule
+        assert any({*rules} - {rule} in rule_sets for rules in (RULES, ANY_EPOCH_ACKS) if rule in rules), rule
     assert {each.goal for each in ALL.values()} >= {*GOALS}
 
 
