@@ -26,8 +26,6 @@ Both nonces enter the proofs and the keys. A nonce names the node that sent it:
     12     the node's identity, a hash of its node id
     16     random bytes
 
-Earlier releases send 32 random bytes, and take these for random too. Such a peer has no identity.
-
 The initiator then sends records, encrypted and authenticated with a per-link key and implicitly numbered:
 
     4      length of what follows

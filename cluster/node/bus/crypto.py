@@ -169,12 +169,12 @@ class DatagramKeys:
     )
 
     def __init__(
-        self, secret: bytes, key_id: bytes, to_peer: bytes, from_peer: bytes, identity: bytes = b""
+        self, secret: bytes, key_id: bytes, to_peer: bytes, from_peer: bytes, identity: bytes
     ) -> None:
         self.secret = secret
         self.key_id = key_id
         self.identity = identity
-        """The node that shares these keys, or b"" if its release does not say."""
+        """The node that shares these keys."""
         self.is_lost = False
         """Set once a datagram has reached a node that lacks these keys. They then serve only to receive."""
         self.last_sent: Sent | None = None

@@ -4,7 +4,7 @@ Each TCP handshake between two nodes yields new UDP keys for that pair. The last
 because both nodes may connect at the same time and then send with different keys.
 
 Keys are filed by the peer's identity (envelope.py), because many peers can share a source address behind NAT
-or a proxy. Only those of an earlier release, which has no identity, are filed by address.
+or a proxy.
 
 A restarted node has lost its keys. It answers a datagram that it cannot decrypt with a shorter notice, and
 the sender repeats the message over TCP.
@@ -56,7 +56,7 @@ class KeyRing:
         """This node's name in handshakes."""
         self._random_bytes = random_bytes
         self._by_id: dict[bytes, DatagramKeys] = {}
-        self._by_peer: dict[bytes | Peer, tuple[DatagramKeys, ...]] = {}
+        self._by_peer: dict[bytes, tuple[DatagramKeys, ...]] = {}
         self._identities: dict[Peer, bytes] = {}
         """The node that was last found at each address."""
 
@@ -99,16 +99,15 @@ class KeyRing:
                 return IncomingHandshake(nonce + agreed.proof, RecordDecryptor(agreed.link_key), keys)
         return None
 
-    def install(self, peer: Peer, keys: DatagramKeys) -> None:
-        """Makes `keys` the encryption keys for UDP datagrams to the node that shares them, which has
-        connected from or was reached at `peer`. The previous keys stay valid for receiving.
+    def install(self, keys: DatagramKeys) -> None:
+        """Makes `keys` the encryption keys for UDP datagrams to the node that shares them. The previous
+        keys stay valid for receiving.
         """
         if self.is_me(keys.identity):
             self.drop(keys)  # The keys of both ends would have the same id.
             return
-        name = keys.identity or peer
-        before = self._by_peer.pop(name, ())
-        self._by_peer[name] = (*before[-1:], keys)
+        before = self._by_peer.pop(keys.identity, ())
+        self._by_peer[keys.identity] = (*before[-1:], keys)
         self._by_id[keys.key_id] = keys
         for old in before[:-1]:
             self.drop(old)
@@ -135,7 +134,7 @@ class KeyRing:
         Returns None if there are no suitable keys.
         """
         receiver = expected if only else b""
-        for name in (expected, self._identities.get(peer) or peer):
+        for name in filter(None, (expected, self._identities.get(peer))):
             keys = self._by_peer.get(name)
             if keys and not keys[-1].is_lost and may_deliver(receiver, keys[-1].identity):
                 keys[-1].last_sent = Sent(peer, frame, receiver)
@@ -156,7 +155,7 @@ class KeyRing:
         keys = self.find(notice)
         if keys is None or keys.last_sent is None or keys.is_lost:
             return None
-        if self._by_peer[keys.identity or keys.last_sent.to][-1] is not keys:
+        if self._by_peer[keys.identity][-1] is not keys:
             return None
         keys.is_lost = True
         return keys.last_sent

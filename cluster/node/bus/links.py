@@ -185,7 +185,7 @@ class OutgoingLink:
             if agreed is not None and self._host.keyring is not None:
                 self._encryptor, keys = agreed
                 self.identity = keys.identity
-                self._host.keyring.install(self.to[:2], keys)
+                self._host.keyring.install(keys)
                 self._host.keyring.found_at(self.to[:2], keys.identity)
                 self._begin(b"")
                 return
@@ -355,7 +355,7 @@ class IncomingLink:
             return [(self._peer, message) for message in messages]
         records = self._accepted.records.feed(data)
         if records and self.source is None and self._host.keyring is not None:
-            self._host.keyring.install(self._peer[:2], self._accepted.keys)
+            self._host.keyring.install(self._accepted.keys)
             self._finish_handshake()
         return [
             (self._peer._replace(by_link=kind != DATAGRAM_FALLBACK), decode(frame))

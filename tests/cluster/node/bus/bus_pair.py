@@ -64,6 +64,7 @@ class BusPair:
         world = SimWorld(self.simulation, self.network, f"10.0.0.{index + 1}", SimDisk(), run)
         bus = Bus(world, Log(world.log, world.unix_ms, 1), partial(self._note, index))
         bus.set_secrets(secrets, by_tls=False)
+        bus.identify((*IDS, "c" * 40)[index])
         bus.open(("*",), BUS_PORT)
         return world, bus
 

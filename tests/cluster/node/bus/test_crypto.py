@@ -65,7 +65,9 @@ def test_altered_repeated_missing_or_foreign_records_are_rejected() -> None:
 
 
 def pair() -> tuple[DatagramKeys, DatagramKeys]:
-    return DatagramKeys(SECRET, b"i" * 8, KEY, OTHER_KEY), DatagramKeys(SECRET, b"i" * 8, OTHER_KEY, KEY)
+    return DatagramKeys(SECRET, b"i" * 8, KEY, OTHER_KEY, b"b"), DatagramKeys(
+        SECRET, b"i" * 8, OTHER_KEY, KEY, b"a"
+    )
 
 
 def test_reordered_datagrams_are_accepted_once_within_the_replay_window() -> None:

@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.node.bus.bus import HANDSHAKE_TIMEOUT_MS, HANDSHAKING_LINKS_MAX, NOTICES_MAX
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, REFUSAL, UNKNOWN_KEY
-from tests.cluster.node.bus.bus_pair import FIRST, SECOND, BusPair, count_links, large_view, probe
+from tests.cluster.node.bus.bus_pair import FIRST, IDS, SECOND, BusPair, count_links, large_view, probe
 from tests.cluster.node.simulated import formed_cluster
 
 ONE, OTHER = "one" * 6, "other" * 4
@@ -33,7 +33,7 @@ def test_messages_arrive_as_they_do_without_a_secret(secret: str) -> None:
 def test_one_link_negotiates_keys_for_both_directions() -> None:
     pair = BusPair((ONE,), (ONE,))
     pair.send(probe())
-    pair.buses[1].send(FIRST, probe(8))
+    pair.buses[1].send(FIRST, probe(8), receiver=IDS[0])
     pair.simulation.run_for(50)
     assert pair.got[0] == [(SECOND, probe(8))]
     assert [count_links(bus) for bus in pair.buses] == [1, 1]
@@ -103,7 +103,7 @@ def test_unknown_key_notices_are_rate_limited_and_do_not_amplify_traffic() -> No
 def test_an_unknown_key_notice_must_name_the_current_key() -> None:
     pair = BusPair((ONE,), (ONE,))
     pair.send(probe(1))
-    pair.buses[1].send(FIRST, probe(2))
+    pair.buses[1].send(FIRST, probe(2), receiver=IDS[0])
     pair.inject(UNKNOWN_KEY + bytes(8))
     assert count_links(pair.buses[1]) == 1
     pair.send(probe(3))
@@ -178,7 +178,7 @@ def test_a_replayed_link_is_rejected() -> None:
     assert pair.buses[1].stats.unauthenticated == 1
     # A replayed hello gets a response but authenticates no one: only the real member's keys remain.
     assert pair.connect_outsider(recorded[0]).is_open
-    pair.buses[1].send(FIRST, probe(2))
+    pair.buses[1].send(FIRST, probe(2), receiver=IDS[0])
     pair.simulation.run_for(HANDSHAKE_TIMEOUT_MS + 100)
     pair.buses[1].tick()
     pair.simulation.run_for(50)

@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.node.bus import keyring
 from starling.cluster.node.bus.crypto import DatagramKeys
 from starling.cluster.node.bus.keyring import KeyRing
-from starling.protocol.gossip.envelope import UNKNOWN_KEY
+from starling.protocol.gossip.envelope import UNKNOWN_KEY, identity_of
 
 A, B = ("10.0.0.1", 17000), ("10.0.0.2", 17000)
 OLD, NEW = b"old", b"new"
@@ -15,6 +15,7 @@ OLD, NEW = b"old", b"new"
 
 def ring(seed: int, *secrets: bytes) -> KeyRing:
     new_ring = KeyRing(random.Random(seed).randbytes)
+    new_ring.identity = identity_of(str(seed))
     new_ring.set_secrets(secrets)
     return new_ring
 
@@ -28,9 +29,11 @@ def handshake(one: KeyRing, other: KeyRing) -> DatagramKeys:
     assert accepted is not None
     agreed = outgoing.finish(accepted.answer)
     assert agreed is not None
-    one.install(B, agreed[1])
+    one.install(agreed[1])
+    one.found_at(B, other.identity)
     assert accepted.records.feed(agreed[0].encrypt(0, b"frame")) == [(0, b"frame")]
-    other.install(A, accepted.keys)
+    other.install(accepted.keys)
+    other.found_at(A, one.identity)
     return accepted.keys
 
 
@@ -95,8 +98,9 @@ def test_an_unknown_key_notice_discards_only_the_current_key() -> None:
 def test_the_number_of_peers_with_keys_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyring, "PEERS_MAX", 3)
     one = ring(1, OLD)
-    for port in range(5):
-        one.install(("10.0.0.3", port), DatagramKeys(OLD, b"%08d" % port, bytes(32), bytes(32)))
-    has_key = [one.encrypt(("10.0.0.3", port), b"x") is not None for port in range(5)]
+    names = [identity_of(f"peer {number}") for number in range(5)]
+    for number, name in enumerate(names):
+        one.install(DatagramKeys(OLD, b"%08d" % number, bytes(32), bytes(32), name))
+    has_key = [one.encrypt(B, b"x", name) is not None for name in names]
     assert has_key == [False, False, True, True, True]
     assert one.find(b"SE%08d" % 1) is None

@@ -7,8 +7,17 @@ import pytest
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.bus import REDIAL_MS
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, UNKNOWN_KEY
-from starling.protocol.gossip.messages import Ack, EpochGrant, InSyncAck, OwnerConfirmed, Probe, Rumors, Vote
-from tests.cluster.node.bus.bus_pair import BUS_PORT, FIRST, IDS, SECOND, BusPair, count_links, probe
+from starling.protocol.gossip.messages import (
+    Ack,
+    EpochGrant,
+    InSyncAck,
+    OwnerConfirmed,
+    Probe,
+    RumorAcks,
+    Rumors,
+    Vote,
+)
+from tests.cluster.node.bus.bus_pair import BUS_PORT, FIRST, IDS, SECOND, BusPair, probe
 from tests.cluster.node.simulated import formed_cluster
 
 SECRET = ("a-secret-of-16-characters",)
@@ -20,11 +29,11 @@ VOTE = Vote(VOTER, 5, 5)
 class Redirected(BusPair):
     """Three buses. While `is_redirected` is set, the third gets the traffic for the second."""
 
-    def __init__(self, ids=(VOTER, MEANT, OTHER)):
+    def __init__(self):
         super().__init__(SECRET, SECRET)
         self.got.append([])
         self.buses.append(self._start(2, 0, SECRET)[1])
-        for bus, node_id in zip(self.buses, ids, strict=True):
+        for bus, node_id in zip(self.buses, (VOTER, MEANT, OTHER), strict=True):
             bus.identify(node_id)
         self.is_redirected = True
         self.last_datagram = b""
@@ -114,16 +123,15 @@ def test_a_node_with_a_new_id_gets_no_message_for_its_former_id():
     assert net.messages(1) == [probe(), Vote(VOTER, 6, 6)]
 
 
-@pytest.mark.parametrize("ids", [("", MEANT, OTHER), (VOTER, "", OTHER)])
-def test_a_release_that_gives_no_id_exchanges_datagrams_after_one_handshake(ids):
-    net = Redirected(ids)
+def test_a_peer_that_gives_no_id_can_be_asked_for_its_capabilities():
+    net = Redirected()
     net.is_redirected = False
-    for _ in range(3):
-        net.send(VOTE, receiver=MEANT if ids[0] else "")
-        net.buses[1].send(FIRST, probe(), receiver=VOTER)
+    net.buses[1].identify("")
+    query, answer = Rumors(VOTER, 0, 1, ()), RumorAcks(MEANT, 0, 1, 0, ())
+    net.send(query)
+    net.buses[1].send(FIRST, answer, receiver=VOTER)
     net.simulation.run_for(50)
-    assert (net.messages(0), net.messages(1)) == ([probe()] * 3, [VOTE] * 3)
-    assert [count_links(bus) for bus in net.buses] == [1, 1, 0]
+    assert (net.messages(0), net.messages(1)) == ([answer], [query])
 
 
 def test_a_node_that_sends_to_itself_rejects_nothing():
