@@ -291,10 +291,10 @@ class Components:
         )
 
     def tick(self) -> None:
+        # The queries go first, so that a member that is too old is refused before it can confirm our id.
+        self.capabilities.tick()
         self.id_check.tick()
-        for tick in (
-            (self.capabilities.tick, self.discovery.tick) if self.id_check.pauses_timers else self._ticks
-        ):
+        for tick in (self.discovery.tick,) if self.id_check.pauses_timers else self._ticks:
             tick()
 
     def deadline_ms(self) -> tuple[int, int]:
@@ -325,7 +325,7 @@ class Components:
         self.id_check.update()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
-        self._state.identity.restore(members_have_check=loaded.members_have_check)
+        self._state.identity.restore()
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
         self._state.promises.note_duration(self._state.env.now_ms, loaded.promise_ms)
@@ -335,7 +335,7 @@ class Components:
             loaded.cluster_id, loaded.retired_id, loaded.founding_seeds, is_committed=loaded.is_committed
         )
         self.autopilot.restore(loaded.autopilot)
-        self._state.members.restore(loaded.peers, loaded.features)
+        self._state.members.restore(loaded.peers)
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)

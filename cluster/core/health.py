@@ -74,6 +74,14 @@ class Health:
             else:
                 self._confirmed_by.add(node_id)
 
+    def refused(self, node_id: str) -> None:
+        """Takes back a refused member's confirmation of our restart. It will get no further message, so the
+        members of its release are about to replace this node.
+        """
+        if self._restarting and node_id in self._confirmed_by:
+            self._confirmed_by.remove(node_id)
+            self._needs_confirmation = True
+
     def deadline_ms(self) -> int | None:
         """Returns when the wait after a partition or restart, or the time for a takeover, ends."""
         now_ms = self._env.now_ms

@@ -9,7 +9,7 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.standing import address_of
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.cluster.core.state.outbox import needs_id
+from starling.cluster.core.state.outbox import is_about_capabilities, needs_id
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
@@ -33,7 +33,10 @@ class MessageDispatch:
 
     def receive(self, source: Address, message: bus.Message) -> None:
         is_held = self._identity.is_held
-        if not is_held and needs_id(message) and not isinstance(message, Removed):
+        sender = self._members.get(message.sender)
+        if sender is not None and sender.is_refused and not is_about_capabilities(message):
+            self._to.capabilities.turn_away(sender, address_of(source, message))
+        elif not is_held and needs_id(message) and not isinstance(message, Removed):
             self._outbox.note_contact(address_of(source, message))
         elif self._to.discovery.receive(source, message):
             pass
@@ -70,8 +73,6 @@ class MessageDispatch:
             case _ if (peer := self._members.get(message.sender)) is not None:
                 self._outbox.answer_by_link(source.by_link)
                 self.receive_from(peer, message)
-                if isinstance(message, bus.RumorAcks):
-                    self._to.id_check.capabilities_answered(peer)
 
     def receive_from(self, peer: Peer, message: bus.Message) -> None:
         match message:
@@ -87,6 +88,8 @@ class MessageDispatch:
                 self._to.capabilities.receive_query(peer, message)
             case bus.RumorAcks(acks=()):
                 self._to.capabilities.receive_answer(peer, message)
+                if peer.is_refused:
+                    self._to.health.refused(peer.node_id)
             case bus.Rumors():
                 self._to.gossip.receive_rumors(peer, message)
             case bus.RumorAcks():
@@ -191,14 +194,14 @@ class MessageDispatch:
         stale = peer.stale() or successor is not None or self._to.voter.voted_to_replace(peer)
         if successor is not None:
             self._outbox.send_claim(peer, successor)
-        promise_ms = 0 if stale else self._promises.promise(peer, message)
+        promise_ms = 0 if stale else self._promises.promise(peer)
         if message.accused:
             self._to.suspicion.answer_accuser(peer, message.accused)
         voted_out = (
             self._to.records.voted_out_primary_of(peer) if peer.is_replica else self._to.records.voted_out()
         )
         self._to.prober.receive_probe(peer, message, stale=stale, voted_out=voted_out, promise_ms=promise_ms)
-        self._to.capabilities.probed_by(peer, message)
+        self._to.capabilities.heard_from(peer)
         self._to.anti_entropy.compare(peer, message.view)
 
     def _send_current_owners(self, peer: Peer, source: Address) -> None:

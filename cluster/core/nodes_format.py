@@ -20,9 +20,8 @@ therefore announces that `end` closes the line. It comes before lastVoteEpoch, w
 
 Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
-- `idCheck`: the members run a release that answers the check of this node's id (identity/).
-- `features`: the members' DATA_FEATURES, followed by `,id:features` for each that has fewer. Release 1.2
-  drops the variable, so after an upgrade each member has none until it answers.
+- `idCheck`, `features`: only for a return to release 1.4. They tell it that the members answer the check of
+  this node's id, and can hold every type of value.
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
@@ -50,15 +49,12 @@ from starling.cluster.core.state.granted_votes import GrantedVotes
 from starling.cluster.core.state.state import State
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import DATA_FEATURES
+from starling.protocol.gossip.capabilities import RELEASE_1_4
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
 
 _ID_LENGTH = 40
-_FEATURES_MAX = (1 << 64) - 1
 _UNSHARDED = "cluster-unsharded:"
-"""Precedes the incarnation in an unsharded cluster. Earlier releases then refuse the file, instead of
-ignoring `voters` and taking the one primary for a majority.
-"""
+"""Precedes the incarnation in an unsharded cluster."""
 _HEX = frozenset("0123456789abcdef")
 _CHUNK_BYTES = 32
 _BITS_OF_BYTE = tuple(tuple(bit for bit in range(8) if byte >> bit & 1) for byte in range(256))
@@ -186,11 +182,8 @@ def saved_text(state: State) -> str:
         f"vars currentEpoch {state.epochs.current} format 2 lastVoteEpoch {state.epochs.last_vote} "
         f"incarnation {_UNSHARDED * state.env.settings.unsharded}{state.members.saved_incarnation}"
     )
-    if state.identity.members_have_check():
-        lines[-1] += " idCheck 1"
-    if state.members.others:
-        fewer = (f",{node_id}:{DATA_FEATURES & ~bits}" for node_id, bits in state.members.lacking.items())
-        lines[-1] += f" features {DATA_FEATURES}{''.join(fewer)}"
+    if state.members.others and not any(peer.is_refused for peer in members):
+        lines[-1] += f" idCheck 1 features {RELEASE_1_4}"
     if not state.env.settings.write_acks:
         lines[-1] += " handOverEpoch 1"
     if state.votes.records:
@@ -250,8 +243,6 @@ class SavedView:
     current_epoch: int = 0
     last_vote_epoch: int = 0
     incarnation: int = 0
-    members_have_check: bool = False
-    features: dict[str, int] = field(default_factory=dict)
     has_hand_over_epoch: bool = False
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
@@ -282,7 +273,7 @@ class _Parser:
         self._me: Peer | None = None
         self._peers: dict[str, Peer] = {}
         self._moves: list[tuple[int, str, str]] = []
-        self._claimed = self._usual_features = 0
+        self._claimed = 0
         self._view = SavedView()
 
     def _fail(self, reason: str) -> CorruptNodesConf:
@@ -325,7 +316,6 @@ class _Parser:
                 raise self._fail(f"a slot moves to or from an unknown node {node_id}")
         view = self._view
         view.me, view.peers = me, list(self._peers.values())
-        view.features = dict.fromkeys(self._peers, self._usual_features) | view.features
         view.migrating, view.importing = moves[">"], moves["<"]
         view.current_epoch = max(variables["currentEpoch"], *(peer.config_epoch for peer in view.peers))
         view.last_vote_epoch = variables["lastVoteEpoch"]
@@ -370,8 +360,6 @@ class _Parser:
             raise self._fail(f"bad migrations: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
-        view.members_have_check = "idCheck" in pairs
-        self._features(*pairs.get("features", "0").split(","))
         view.has_hand_over_epoch = "handOverEpoch" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
@@ -394,12 +382,6 @@ class _Parser:
             if name not in variables:
                 raise self._fail(f"no {name}")
         return variables
-
-    def _features(self, usual: str, *fewer: str) -> None:
-        self._usual_features = self._number_in(usual, _FEATURES_MAX)
-        for text in fewer:
-            node_id, _, bits = text.partition(":")
-            self._view.features[self._id(node_id)] = self._number_in(bits, _FEATURES_MAX)
 
     def _node(self, fields: list[str]) -> None:
         if len(fields) < 8:

@@ -13,7 +13,6 @@ from starling.cluster.core.settings import (
     ClientEndpoint,
     StandalonePorts,
 )
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import DEFAULT_PRIORITY, IndexState, NodeHealth
 from starling.protocol.gossip.messages import REPLICA_LOADING, Ack, ClaimFact, FailFact, MemberFact, Probe
 
@@ -30,6 +29,7 @@ class Peer:
       has reported both.
     - `handshake`: the peer is not a member yet, and its id is a random placeholder.
     - `capabilities`: the optional bus features that it supports, or None until it has told us.
+    - `is_refused`: they show a release that is too old (membership/capabilities.py).
 
     Liveness:
 
@@ -51,7 +51,6 @@ class Peer:
     Failover:
 
     - `health`, `indexes`, `priority`, `link_down`, `saved_id`, `saved_offset`: as in its last Probe or Ack.
-      An older release has the defaults.
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/write_acks/epoch_grants.py).
@@ -105,8 +104,9 @@ class Peer:
     link_down: bool = False
     saved_id: str = ""
     saved_offset: int = 0
-    capabilities: Capability | None = None
+    capabilities: int | None = None
     capabilities_valid_until: int = 0
+    is_refused: bool = False
     client_endpoint: ClientEndpoint = NO_CLIENT_ENDPOINT
     standalone_ports: StandalonePorts = NO_STANDALONE_PORTS
     relay_key: bytes | None = field(default=None, repr=False)
@@ -118,13 +118,9 @@ class Peer:
         """Copies the fields directly. The default is many times slower, and simulations make millions."""
         return Peer(*_values(self))
 
-    def supports(self, capability: Capability) -> bool:
-        """Returns whether the member has told us its bus features, and this one is among them."""
-        return self.capabilities is not None and capability in self.capabilities
-
-    def lacks(self, capability: Capability) -> bool:
-        """Returns whether the member has told us its bus features, and this one is not among them."""
-        return self.capabilities is not None and capability not in self.capabilities
+    def supports(self, capabilities: int) -> bool:
+        """Returns whether the member has told us its bus features, and these are among them."""
+        return self.capabilities is not None and self.capabilities & capabilities == capabilities
 
     def note_status(self, message: Probe | Ack) -> None:
         self.replication_offset = message.offset

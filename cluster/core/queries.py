@@ -46,6 +46,11 @@ class Queries:
         """Returns the number of members that are PFAIL but not FAIL."""
         return len(self._members.failing) - self.members_fail()
 
+    def refused_addresses(self) -> list[str]:
+        """Returns the client addresses of the members whose release is too old."""
+        peers = map(self._members.peers.peek, self._members.ids)
+        return sorted(peer.client_address for peer in peers if peer.is_refused)
+
     def members_fail(self) -> int:
         """Returns the number of members that are FAIL."""
         return sum(peer.failed for peer in self._members.failing.values())

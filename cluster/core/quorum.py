@@ -8,7 +8,6 @@ from typing import Final, Generic, TypeVar
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Message
 
 REPEAT_MS: Final = 100
@@ -58,8 +57,7 @@ class QuorumRequest(Generic[_Answer]):
         self.postpone(repeat_ms)
         return [voter for voter in self._voters.peers if voter.node_id not in skip]
 
-    def send(self, request: Message, *, skip: Container[str], needs: Capability | None = None) -> None:
-        """Runs a round in which all voters get the same message, unless their release lacks `needs`."""
+    def send(self, request: Message, *, skip: Container[str]) -> None:
+        """Runs a round in which all voters get the same message."""
         for voter in self.next_round(skip=skip):
-            if needs is None or voter.supports(needs):
-                self._outbox.send(voter, request)
+            self._outbox.send(voter, request)

@@ -21,7 +21,7 @@ def to_text(records: Iterable[SyncRecord]) -> str:
 
 
 def shards_to_text(records: Iterable[SyncRecord]) -> str:
-    """Formats the inSyncShards variable. Older releases reject further fields in inSync."""
+    """Formats the inSyncShards variable. The fields of inSync are fixed."""
     return ";".join(f"{each.primary_id},{each.shard_id}" for each in records if each.shard_id)
 
 

@@ -91,14 +91,10 @@ class WritesSaved:
 class ReplicaReported:
     """Reports the replication position that a replica gave when it connected. A restarted primary uses it to
     find out whether the replica has newer data.
-
-    `is_estimate` is set if the replica runs an older Starling release, so that this is inferred from its
-    PSYNC.
     """
 
     node_id: str
     data: DataReport
-    is_estimate: bool = False
 
 
 @value

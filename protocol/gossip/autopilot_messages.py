@@ -1,6 +1,4 @@
-"""The cluster bus messages of the autopilot, with their wire formats. They are sent only to nodes that
-advertise Capability.AUTOPILOT.
-"""
+"""The cluster bus messages of the autopilot, with their wire formats."""
 
 from __future__ import annotations
 

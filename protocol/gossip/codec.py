@@ -14,8 +14,8 @@ A frame has this layout, with big-endian numbers:
     54             the body: the fields listed in _LAYOUTS for this kind
 
 Every later version keeps this header. A frame with a later version, a flag or an unknown kind decodes as
-UnknownMessage, and bytes after the last known field are ignored. Release 0.2 rejects all of these:
-read the compatibility rules in docs/internals/gossip.md before changing a layout.
+UnknownMessage, and bytes after the last known field are ignored. Read the compatibility rules in
+docs/internals/gossip.md before changing a layout.
 
 envelope.py describes how frames are transported, and encrypted when the cluster has a secret.
 """

@@ -440,8 +440,7 @@ def facts(layouts: dict[int, Layout], *, short_kinds: frozenset[int]) -> Field:
 
     The first byte is the kind's number in `layouts`, from 1 to 127. There are two forms:
 
-    - The short form has only the required fields, and exists only for `short_kinds`. It is the only form that
-      the oldest supported release (0.2) can read.
+    - The short form has only the required fields, and exists only for `short_kinds`.
     - The long form is used for other kinds, and when optional fields are needed. It sets the top bit of the
       first byte and adds a length prefix, so that a reader can skip what it does not know.
     """

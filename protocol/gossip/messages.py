@@ -43,11 +43,7 @@ catches up, because every message carries its sender's epoch.
 """
 
 FIRST_PROBE_NUMBER = 1 << 31
-"""The sequence number of a node's first probe (ping).
-
-The oldest supported release (0.2) starts at 1 instead. A lower number therefore shows that the
-sender runs that release, for example after a downgrade, and has none of the optional bus features.
-"""
+"""The number of a node's first probe. Release 1.4 answers a lower number without its health and promises."""
 
 
 @value
@@ -77,8 +73,7 @@ REPLICA_LOADING = 1
 """A flag by which a replica announces that it has no usable copy of its primary's data.
 
 It is sent in the `slots` bitmap of ClaimFact, the gossiped statement of a node's role and slots. A replica
-claims no slots and every release ignores that field for replicas, so the flag is safe in a mixed-version
-cluster.
+claims no slots and has no other use for that field.
 """
 
 
@@ -231,8 +226,7 @@ class FailureReportGroup:
 REPLICA_LEASE_STEP = 1 << 32
 """The version of an in-sync record is a multiple of this if its primary has a replica lease.
 
-A record cannot gain a field, and this way older releases store and forward the flag too. They count versions
-up by one, so they never set it.
+The flag is part of the version because a record cannot gain a field.
 """
 
 
@@ -614,8 +608,8 @@ class VoteRefused(Message):
     Typically it has voted for another candidate in that epoch. The receiver must retry in a later one.
 
     If `rival_id` is set, the sender has voted for that replica of the same primary, and a later epoch does
-    not help. That is sent only to nodes that advertise Capability.FAST_FAILOVER. The rival gets a copy with
-    `election_epoch` 0, so that it can release a vote that it no longer needs.
+    not help. The rival gets a copy with `election_epoch` 0, so that it can release a vote that it no longer
+    needs.
     """
 
     kind: ClassVar[str] = "auth-nack"
@@ -708,8 +702,7 @@ class StillMigrating(Message):
     """Tells a newly promoted replica about a slot migration that was in progress when it took over.
 
     The sender was migrating `slots` (a bitmap) to the receiver's former primary. The receiver marks those
-    slots as importing, unless it already has. The message is sent only to nodes that advertise
-    Capability.SLOT_FAILOVER.
+    slots as importing, unless it already has.
     """
 
     kind: ClassVar[str] = "migrating"
@@ -726,8 +719,7 @@ class EpochRequest(Message):
     acknowledged write, a majority has to approve the new epoch first.
 
     A receiver refuses if the sender has been replaced, or if it has voted to replace it. `claim` has the
-    sender's current slots and config epoch, and updates the receiver's view before it decides. The receiver
-    must advertise Capability.SLOT_FAILOVER.
+    sender's current slots and config epoch, and updates the receiver's view before it decides.
     """
 
     kind: ClassVar[str] = "epoch-req"
@@ -771,7 +763,7 @@ class MigrationStatus(Message):
     `report` is a MigrationReport, and `claim` has the sender's current slots and config epoch. A receiver
     that has no record of the migration answers NO_RECORD. If it owns the slots, it first obtains a config
     epoch above `epoch_floor`, the greatest with which an earlier primary of the sender's shard may have
-    claimed them. The receiver must advertise Capability.ATOMIC_MIGRATION.
+    claimed them.
     """
 
     kind: ClassVar[str] = "migration"
@@ -871,9 +863,6 @@ class Published(Message):
     - `life` identifies the current run of `origin`, which numbers its messages from 1 after each restart.
     - `first` is the number of the first message in this batch.
     - `number` counts the batches from this sender to this receiver, so that they can be acknowledged.
-
-    The remaining fields need Capability.RELIABLE_PUBLISH:
-
     - The receiver need not wait for missing messages numbered below `floor`.
     - If `parts` is nonzero, the batch holds only fragment number `part` (from 0) of one large message.
     - In an unsharded cluster, the messages follow the writes up to `offset` under `replication_id`.
@@ -897,8 +886,7 @@ class Published(Message):
 class ShardBatch(Published):
     """A batch of SPUBLISH messages, sent directly to another node of the shard and never forwarded.
 
-    Its messages are numbered separately from PUBLISH messages. A node that does not advertise
-    Capability.RELIABLE_PUBLISH is sent ShardPublished instead.
+    Its messages are numbered separately from PUBLISH messages.
     """
 
     kind: ClassVar[str] = "publishshard"

@@ -1,4 +1,4 @@
-"""The cluster bus messages for the shared state, with their wire formats. They need Capability.SHARED_STATE.
+"""The cluster bus messages for the shared state, with their wire formats.
 
 Secrets travel only in the `encrypted` fields, under the public `key` that the receiver has sent.
 """
@@ -112,7 +112,7 @@ class EditReply(AutopilotMessage):
 
 @value
 class UnstoredSettings(AutopilotMessage):
-    """The sender's directives that are in force but not stored. Needs Capability.UNSTORED_SETTINGS.
+    """The sender's directives that are in force but not stored.
 
     It promises nothing about the sender's files, so it never waits for a save. The receiver of a request
     tests its disk, and replies with its own `entries`.

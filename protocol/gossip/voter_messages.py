@@ -1,6 +1,6 @@
 """The messages by which a sharded cluster with cluster-write-acks changes its list of voters.
 
-They need Capability.AGREED_VOTERS. cluster/core/failover/voter_lists/voter_agreement.py has the protocol.
+cluster/core/failover/voter_lists/voter_agreement.py has the protocol.
 """
 
 from __future__ import annotations

@@ -154,6 +154,7 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
     fields["cluster_nodes_without_capabilities"] = sum(
         not core.peers.peek(node_id).supports(ALL_CAPABILITIES) for node_id in core.members.ids
     )
+    fields["cluster_nodes_refused"] = ",".join(core.queries.refused_addresses())
     fields["cluster_stats_rumors_spread"] = core.stats.rumors
     fields["cluster_stats_rumors_open"] = core.open_rumors
     fields["cluster_stats_duplicates_received"] = core.stats.duplicates

@@ -23,7 +23,6 @@ from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
@@ -245,12 +244,7 @@ class Autopilot:
         management = self._management
         if (reason := self._discovery.reason) or management.is_founding or not management.is_managed:
             return reason
-        if (progress := self.progress) is not None and management.config.shape.shards:
-            return progress.reason
-        for peer in self._members.others:
-            if peer.lacks(Capability.AUTOPILOT) and not peer.failed:
-                return f"{peer.client_address} runs a release without the autopilot"
-        if progress is not None:
+        if (progress := self.progress) is not None:
             return progress.reason
         if not self._members.primary_ids:
             return "no node has slots"

@@ -10,7 +10,6 @@ from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
-from starling.protocol.gossip.capabilities import Capability
 
 BATCH = 64
 BATCH_PERIOD_MS = 20
@@ -207,15 +206,13 @@ class Polling:
             or report.number != self.record.number
             or report.condition.revision < self.agreed.config.revision
             or self._lacks_record(node_id, report)
-            or self._lacks_shared(node_id, report.condition.shared)
+            or self._lacks_shared(report.condition.shared)
         )
         return contact.sent_ms + (REPEAT_MS if is_behind else POLL_MS)
 
-    def _lacks_shared(self, node_id: str, status: SharedStatus) -> bool:
+    def _lacks_shared(self, status: SharedStatus) -> bool:
         is_current = self._shared == NO_STAMP or (status.agreed >= self._shared and status.is_applied)
-        if is_current and self._staged in (NO_STAMP, status.staged):
-            return False
-        return self._members.peers[node_id].supports(Capability.SHARED_STATE)
+        return not (is_current and self._staged in (NO_STAMP, status.staged))
 
     def _lacks_record(self, node_id: str, report: Report | None) -> bool:
         if node_id not in self._voters:

@@ -10,7 +10,6 @@ from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
-from starling.protocol.gossip.capabilities import Capability
 
 
 @dataclass(eq=False, repr=False)
@@ -73,7 +72,7 @@ class Messenger:
         return *self._outbox.header(), self._management.saved.term
 
     def answer(self, node_id: str, message: AutopilotMessage) -> None:
-        """Sends to a member whose own message has shown its capabilities, which may not be stored yet."""
+        """Replies to the message being handled, by the transport that it came on."""
         if (peer := self._members.get(node_id)) is not None:
             self._outbox.answer(peer, message)
         else:
@@ -82,7 +81,7 @@ class Messenger:
     def send(self, node_id: str, message: AutopilotMessage) -> None:
         if node_id == self._members.me.node_id:
             self.local.append(message)
-        elif (peer := self._members.get(node_id)) is not None and peer.supports(Capability.AUTOPILOT):
+        elif (peer := self._members.get(node_id)) is not None:
             self._outbox.send(peer, message)
 
     def next_local(self) -> AutopilotMessage:

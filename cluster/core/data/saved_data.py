@@ -1,7 +1,6 @@
 """What nodes.conf says about this node's data files, so that a restart can check them (`savedData`).
 
-The files cannot say it themselves: a truncated or restored AOF looks as valid as a complete one. Older
-releases drop the variable, so it never describes files that they have written.
+The files cannot say it themselves: a truncated or restored AOF looks as valid as a complete one.
 """
 
 from __future__ import annotations

@@ -207,8 +207,7 @@ class Discovery:
         grow with the cluster, but more than there are seeds, so that one survives if all seeds are wiped.
         """
         if not self._management.cluster_id:
-            # A cluster without an id may have members whose release rejects Hello, so contact the seeds only
-            # as a last resort.
+            # A cluster that was formed by hand needs the seeds only to find members that have moved.
             return not self._voters.can_reach_majority()
         live = (node_id for node_id in self._members.ids if node_id not in self._members.failing)
         return (

@@ -10,7 +10,7 @@ from starling.cluster.core.settings import ClientEndpoint
 from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN
-from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.capabilities import is_too_old
 from starling.protocol.gossip.discovery import FirstLayout, Profile
 from starling.protocol.gossip.messages import COUNTER_MAX
 
@@ -61,8 +61,9 @@ def _peer(profile: Profile) -> Peer:
         claim_version=profile.incarnation + 1,
         no_failover=profile.no_failover,
         reachable=True,
-        capabilities=Capability(profile.capabilities),
+        capabilities=profile.capabilities,
         capabilities_valid_until=profile.valid_until,
+        is_refused=is_too_old(profile.capabilities),
         client_endpoint=ClientEndpoint(
             profile.client_ipv4, profile.client_ipv6, profile.client_port, profile.client_tls_port
         ),

@@ -26,7 +26,6 @@ from starling.cluster.core.membership.probe import period_ms
 from starling.cluster.core.myself.announce import INCARNATIONS_AHEAD, Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import COUNTER_MAX, MemberFact, is_credible
 
@@ -144,10 +143,7 @@ class IdentityCheck:
             ids.update(rng.sample(group, min(WITNESSES, len(group))))
         peers = list(filter(None, map(members.get, sorted(ids))))
         self._awaited = {peer.node_id for peer in peers}
-        # Earlier releases do not answer a node that has moved, so their silence must count as consent.
-        self._is_answered = not (self._identity.is_held or self._identity.members_have_check())
-        if self._is_answered and self._rounds == 1 and peers and not self._management.cluster_id:
-            return  # Release 0.2 would log the check as a bad frame, so see first who supports it.
+        self._is_answered = not (self._identity.is_held or members.others)  # A lone node has nobody to ask.
         self._asked = set()
         for peer in peers:
             self._ask(Address(peer.host, peer.bus_port))
@@ -161,15 +157,6 @@ class IdentityCheck:
         # two processes would keep replacing each other's keys.
         if not self._identity.holder_address:
             self._outbox.send(address, check)
-
-    def capabilities_answered(self, peer: Peer) -> None:
-        """Handles a member's answer to our query for its capabilities. Every release sends that to the
-        address that it knows for our id, so it confirms this process even if the member lacks IdCheck.
-        """
-        if peer.lacks(Capability.ID_CHECK):
-            self._note_answer(peer.node_id, is_ours=True)
-        elif self._asked is None and peer.node_id in self._awaited:
-            self._ask(Address(peer.host, peer.bus_port))
 
     def receive_status(self, source: Address, status: IdStatus) -> None:
         facts = [each for each in (status.member, status.claim) if each is not None]

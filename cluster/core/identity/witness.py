@@ -8,7 +8,6 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import MemberFact
 
@@ -55,7 +54,7 @@ class Witness:
         """Notifies a member's old address that the id has moved. A process that still runs there gets no
         other message, and would go on serving.
         """
-        if is_elsewhere(old, peer) and peer.supports(Capability.ID_CHECK):
+        if is_elsewhere(old, peer):
             status = self._status(peer.node_id, 0, Finding.MOVED)
             self._outbox.send(Address(old.host, old.bus_port), status, reliable=self._outbox.came_by_link)
 

@@ -1,20 +1,18 @@
-"""Finds out which optional bus features each member supports (`Peer.capabilities`).
+"""Finds out which optional bus features each member supports (`Peer.capabilities`), and refuses old members.
 
-The oldest supported release, 0.2, rejects any frame that it cannot parse in full. The query is therefore
-a message that it accepts but never sends: Rumors without a rumor. Every release answers that with an empty
-RumorAcks. Later releases append their capabilities to the answer, which is safe because only they send the
-query. So an answer without capabilities identifies 0.2, and no answer leaves them unknown.
-
-Nodes ask each other directly because an old node would not forward the information. A node asks:
+The query is Rumors without a rumor, and the answer an empty RumorAcks. A node asks:
 - every member after its own start, and each member that joins;
 - a member whose query says that it has just started: it may have been upgraded;
 - a member whose incarnation passes the `valid_until` of its last answer. That bound is stored in the member's
-  nodes.conf, and every release starts above it, so this detects a restart with another release;
-- a member that numbers its probes as 0.2 does: it was downgraded, with an older copy of nodes.conf.
+  nodes.conf, and every start is above it, so this detects a restart with another release.
 The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
 
-The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), because old
-nodes would not forward that either. It adds any standalone ports, and the relay key.
+The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), any
+standalone ports, and the relay key.
+
+A member whose answer shows a release before 1.4 is *refused*. Only the query and its answer then pass, in
+either direction, so both sides see a partition, for which their failover rules are made. Nothing of this is
+saved, because the whole cluster may be stopped and upgraded.
 """
 
 from __future__ import annotations
@@ -22,11 +20,13 @@ from __future__ import annotations
 import heapq
 from dataclasses import dataclass, replace
 
+from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint, StandalonePorts
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAcks, Rumors
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
+from starling.protocol.gossip.capabilities import is_too_old
+from starling.protocol.gossip.messages import RumorAcks, Rumors
 
 BATCH = 32
 BATCH_PERIOD_MS = 50
@@ -49,17 +49,19 @@ AFTER_START = 1 << 31
 """A bit in the number of a capability query, which says that the sender has just started. The receiver then
 asks for the sender's features again, because it may have been upgraded.
 """
+LOG_PERIOD_MS = 60_000
 
 
 @dataclass(slots=True)
 class _Query:
     """An unanswered query about a member's supported features. `due_ms` is the time of the next attempt, or
-    None once the attempts are used up.
+    None once the attempts are used up. `seen_at` is a further address to ask.
     """
 
     number: int
     due_ms: int | None
     tries: int = 0
+    seen_at: Address | None = None
 
 
 @dataclass(eq=False, repr=False)
@@ -76,7 +78,7 @@ class CapabilityExchange:
         """A heap of (time at which to send a capability query, node id). It may hold outdated entries."""
         self._number = 0
         self._batch_ms = self._env.now_ms
-        self._batch_size = 0
+        self._batch_size = self._next_log_ms = 0
 
     def ask_all(self) -> None:
         """Asks every member for its capabilities at startup, because nodes.conf does not store them."""
@@ -95,17 +97,11 @@ class CapabilityExchange:
         """Asks a member for its supported features if it has just joined, or if its new incarnation number
         shows that it may have restarted with another release.
         """
-        is_outdated = bool(peer.capabilities) and peer.incarnation > peer.capabilities_valid_until
+        is_outdated = peer.incarnation > peer.capabilities_valid_until
         if peer.capabilities is None or is_outdated or peer.node_id in self._queries:
             # All members learn of the change at once, so they stagger their queries to avoid a flood.
             batch_index = (self._members.index(self._members.me.node_id) or 0) // BATCH
             self._ask(peer, self._env.now_ms + batch_index * BATCH_PERIOD_MS)
-
-    def probed_by(self, peer: Peer, probe: Probe) -> None:
-        if peer.capabilities and probe.number < FIRST_PROBE_NUMBER:
-            self._ask(peer, self._env.now_ms)
-        else:
-            self.heard_from(peer)
 
     def heard_from(self, peer: Peer) -> None:
         """Asks a member for its supported features again, if an earlier query is unanswered and the member
@@ -114,13 +110,29 @@ class CapabilityExchange:
         if peer.node_id in self._queries:
             self._ask(peer, self._env.now_ms)
 
+    def turn_away(self, peer: Peer, source: Address) -> None:
+        """Handles a message from a refused member by asking again, since it may have been upgraded. It may
+        also have moved, and its own announcement of that is dropped, so the query goes to `source` too.
+        """
+        self._warn(peer)
+        self._ask(peer, self._env.now_ms)
+        if source[:2] != (peer.host, peer.bus_port):
+            self._queries[peer.node_id].seen_at = source
+
+    def _warn(self, peer: Peer) -> None:
+        if self._env.now_ms >= self._next_log_ms:
+            self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
+            self._outbox.trace(
+                "warning", f"Refusing the node at {peer.client_address}: {UNSUPPORTED_RELEASE}"
+            )
+
     def forget(self, node_id: str) -> None:
         self._queries.pop(node_id, None)
 
     def receive_query(self, source: Peer, message: Rumors) -> None:
         me = self._members.me
         valid_until = max(self._members.saved_incarnation, me.incarnation)
-        flags = int(me.capabilities or 0)
+        flags = me.capabilities or 0
         sender, epoch = self._outbox.header()
         answer = RumorAcks(sender, epoch, message.number, 0, (), flags, valid_until, *me.client_endpoint)
         ports = me.standalone_ports
@@ -135,10 +147,6 @@ class CapabilityExchange:
             replica_tls_port=ports.replica_tls_port,
         )
         self._outbox.answer(source, answer)
-        if source.lacks(Capability.EXTENSIBLE):
-            source.capabilities = None
-            # An answer that is still on its way may be from before the upgrade.
-            self.forget(source.node_id)
         if source.capabilities is None or message.number & AFTER_START:
             self._ask(source, self._env.now_ms, is_urgent=True)
         elif source.relay_key is None and source.node_id not in self._queries:
@@ -148,13 +156,15 @@ class CapabilityExchange:
         query = self._queries.get(source.node_id)
         if query is None or query.number != message.number:
             return
-        if message.capabilities and message.valid_until < source.incarnation:
+        if 0 < message.valid_until < source.incarnation:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
-        if source.capabilities != message.capabilities:
-            self._outbox.save()  # nodes.conf says whether members have ID_CHECK and DATA_FEATURES.
-        self._members.note_features(source.node_id, message.capabilities)
-        source.capabilities = Capability(message.capabilities)
+        if source.is_refused != is_too_old(message.capabilities):
+            source.is_refused = not source.is_refused
+            self._outbox.save()  # What nodes.conf tells release 1.4 about the members depends on it.
+        if source.is_refused:
+            self._warn(source)
+        source.capabilities = message.capabilities
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(
             message.standalone_port,
@@ -187,6 +197,8 @@ class CapabilityExchange:
             query = self._queries[node_id]
             message = Rumors(*self._outbox.header(), query.number, ())
             self._outbox.send(self._members.peers[node_id], message, reliable=query.tries >= DATAGRAM_TRIES)
+            if query.seen_at is not None:
+                self._outbox.send(query.seen_at, message, reliable=query.seen_at.by_link)
             query.due_ms = None
             if query.tries + 1 < TRIES_MAX:
                 query.due_ms = self._env.now_ms + (RETRY_MS << query.tries)

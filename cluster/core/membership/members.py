@@ -182,7 +182,7 @@ class Membership:
                 self._members.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
                 if self._settings.unsharded and peer.port and not self.password_check.has_failed:
-                    reason = "it does not answer. It may be down, or too old to know cluster-unsharded."
+                    reason = "it does not answer."
                     self._warn(peer.host, peer.bus_port, reason)
             else:
                 self._send_meet(peer)
@@ -269,7 +269,6 @@ class Membership:
 
     def _refuse(self, source: Address, message: Meet) -> None:
         host, port = message.member.host or source.host, message.member.bus_port
-        # An earlier release repeats its Meet, and cannot log the reason itself.
         if message.is_unsharded != self._settings.unsharded and self._env.now_ms >= self._next_warning_ms:
             self._next_warning_ms = self._env.now_ms + WARNING_PERIOD_MS
             self._warn(host, port, f"it {other_kind(is_unsharded=message.is_unsharded)}.")
@@ -305,8 +304,8 @@ class Membership:
         else:
             reason = (
                 f"its cluster id is {answer.cluster_id or 'not set'}, and ours is "
-                f"{self._management.cluster_id or 'not set'}. Only a blank node of a release with "
-                "cluster ids can join a cluster that has one."
+                f"{self._management.cluster_id or 'not set'}. Only a blank node can join a cluster "
+                "that has an id."
             )
         self._warn(placeholder.host, placeholder.bus_port, reason)
 

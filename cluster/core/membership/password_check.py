@@ -19,7 +19,6 @@ from typing import Final
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.standing import address_of, reply
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.discovery import (
     FOUNDING_NODES_MAX,
     PROOFS_MAX,
@@ -30,7 +29,7 @@ from starling.protocol.gossip.discovery import (
 from starling.protocol.gossip.messages import Meet, Message
 
 SILENCE_MS: Final = 3000
-"""A node that has sent no proof for this long probably runs an earlier release."""
+"""A node that has sent no proof for this long is refused."""
 REFUSAL_MS: Final = 3000
 """A refusal stands for this long unless it is repeated."""
 LOG_PERIOD_MS: Final = 60_000
@@ -79,7 +78,7 @@ class PasswordCheck:
         if passwords is None or sender in self._members.peers:
             return True
         accepted = passwords.accepted()
-        if accepted == [] or self._has_older_member():
+        if accepted == []:
             return True
         if accepted is None:
             return False
@@ -102,12 +101,6 @@ class PasswordCheck:
             self._warn(address_of(source, message), applicant)
         return False
 
-    def _has_older_member(self) -> bool:
-        """Such a member admits any node anyway, and a node of its release could send no proof."""
-        return any(
-            peer.lacks(Capability.PASSWORD_CHECK) and not peer.failing for peer in self._members.others
-        )
-
     def _warn(self, address: Address, applicant: _Applicant) -> None:
         now_ms = self._env.now_ms
         if now_ms < max(applicant.next_log_ms, self._next_warning_ms):
@@ -115,7 +108,7 @@ class PasswordCheck:
         applicant.next_log_ms, self._next_warning_ms = now_ms + LOG_PERIOD_MS, now_ms + 1000
         reason = f"it knows no valid password. If it should join, give it {_REMEDY}."
         if applicant.proofs is None:
-            reason = "it does not prove that it knows a password. If it runs 1.0 or earlier, upgrade it."
+            reason = "it does not prove that it knows a password. If its release is before 1.4, upgrade it."
         self._outbox.trace(
             "warning", f"Refusing the node at {address.host}:{address.port} (cluster bus): {reason}"
         )

@@ -40,7 +40,6 @@ from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
 from starling.protocol.values import value
@@ -77,8 +76,6 @@ A node that suspects a partition first probes only a sample. With 10% of the mem
 one sample in forty exceeds this fraction needlessly. With the majority unreachable, only one sample in
 thousands stays below it.
 """
-_NO_HEALTH = 0, DEFAULT_PRIORITY, False, "", 0, 0
-"""The defaults of the health fields, which are not encoded. Release 0.2 would reject them."""
 
 
 @dataclass(slots=True)
@@ -332,7 +329,7 @@ class Prober:
             self._members.view_hash,
             self._local_copy.offset,
             accusation(peer),
-            *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
+            *self._own_health(),
         )
 
     def _own_health(self) -> tuple[int, int, bool, str, int, int]:
@@ -473,8 +470,8 @@ class Prober:
             stale,
             voted_out,
             promise_ms,
-            self._voters.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
-            *(self._own_health() if message.number >= FIRST_PROBE_NUMBER else _NO_HEALTH),
+            self._voters.stated_version,
+            *self._own_health(),
         )
         self._outbox.answer(source, answer)
 

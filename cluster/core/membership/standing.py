@@ -9,7 +9,7 @@ from starling.protocol.gossip.discovery import Hello, Phase, Profile, Standing
 from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome
 
 _UNSHARDED = ":cluster-unsharded"
-"""Ends the cluster name of an unsharded node, so that even releases without the directive stay apart."""
+"""Ends the cluster name of an unsharded node, so that the two kinds of cluster stay apart."""
 
 
 def phase_of(members: parts.Members, slot_map: parts.SlotMap, management: parts.Management) -> Phase:
@@ -43,7 +43,7 @@ def profile_of(env: parts.Environment, members: parts.Members) -> Profile:
     me = members.me
     return Profile(
         me.node_id, me.incarnation, env.settings.announce_ip, me.port, me.tls_port, me.bus_port, me.hostname,
-        me.no_failover, int(me.capabilities or 0), members.saved_incarnation, *me.client_endpoint,
+        me.no_failover, me.capabilities or 0, members.saved_incarnation, *me.client_endpoint,
     )  # fmt: skip
 
 

@@ -12,19 +12,16 @@ from typing import NamedTuple
 
 from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.effects import Deliver
-from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.losses import Losses
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
 GAP_MS = 3_000
 """How long to wait for a missing Pub/Sub message before skipping it.
 
-This applies to messages that may never be retransmitted: those published before this node started, and those
-forwarded by the oldest supported Starling release. Any other message may still be held by a paused node, so
-the wait for it is extended to at least the node timeout.
+This applies to messages that were published before this node started, and so may never be retransmitted. Any
+other message may still be held by a paused node, so the wait for it is extended to at least the node timeout.
 """
 
 LATE_MS = 100
@@ -76,7 +73,7 @@ class Inbox:
         self._streams: dict[tuple[str, bool], _Stream] = {}
         self._waiting: dict[tuple[str, bool], _Stream] = {}
 
-    def take(self, source: Peer, message: Published) -> None:
+    def take(self, message: Published) -> None:
         """Delivers messages in the order of publication, and buffers those that follow a missing one."""
         settings = self._env.settings
         key = message.origin, isinstance(message, ShardBatch)
@@ -88,8 +85,7 @@ class Inbox:
             return
         before = stream.next
         # The sender's report says when the loss ended, and so spares those who have subscribed since.
-        is_reported = message.floor > before and source.supports(Capability.PUBLISH_LOSSES)
-        self._skip_to(stream, min(message.floor, message.first), is_reported=is_reported)
+        self._skip_to(stream, min(message.floor, message.first), is_reported=message.floor > before)
         for number, publication in enumerate(message.publications, message.first):
             item = _Item(publication, message.part, message.parts, (message.replication_id, message.offset))
             if number < stream.next or number in stream.held:
@@ -103,8 +99,7 @@ class Inbox:
         limit = settings.link_sendbuf_limit
         while limit and stream.held_bytes > max(limit, HELD_BYTES_MIN):
             self._skip_to(stream, min(stream.held))
-        is_retransmitted = stream.has_begun and source.supports(Capability.RELIABLE_PUBLISH)
-        stream.wait_ms = max(GAP_MS, settings.node_timeout_ms) if is_retransmitted else GAP_MS
+        stream.wait_ms = max(GAP_MS, settings.node_timeout_ms) if stream.has_begun else GAP_MS
         self._update_wait(key, stream, has_advanced=stream.next != before)
 
     def size_bytes(self) -> int:

@@ -11,7 +11,6 @@ from itertools import islice
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import PublishLoss, PublishLossAck
 
 REPORT_PERIOD_MS = 500
@@ -63,9 +62,9 @@ class Losses:
         self._dropped.clear()
         for (receiver_id, node_id), lost_ms in list(self._unacknowledged.items()):
             peer = members.get(receiver_id)
-            if peer is None or peer.lacks(Capability.PUBLISH_LOSSES) or members.get(node_id) is None:
+            if peer is None or members.get(node_id) is None:
                 del self._unacknowledged[receiver_id, node_id]
-            elif peer.supports(Capability.PUBLISH_LOSSES) and not peer.fail_holds():
+            elif not peer.fail_holds():
                 report = PublishLoss(*self._outbox.header(), node_id, lost_ms, now_ms - lost_ms)
                 self._outbox.send(peer, report)
         self.due_ms = now_ms + REPORT_PERIOD_MS if self._unacknowledged else None

@@ -11,8 +11,7 @@ so that a paused or dead node delays only its own subscribers.
 
 Messages for a member are dropped, counted and reported (losses.py) when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
-- its backlog exceeds cluster-link-sendbuf-limit;
-- it runs release 0.2 and the message needs more than one frame.
+- its backlog exceeds cluster-link-sendbuf-limit.
 A forwarder that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
 
@@ -33,7 +32,6 @@ from starling.cluster.core.pubsub.losses import Losses
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox, QueuedBytes
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
 
 DIRECT_NODES_MAX = 10
@@ -54,9 +52,7 @@ FRAME_BYTES = 64 << 10
 """The most payload bytes in a cluster bus frame that batches several Pub/Sub messages."""
 
 MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
-"""The largest Pub/Sub message that is sent in one cluster bus frame. Larger ones are sent in fragments, which
-the oldest supported Starling release cannot receive.
-"""
+"""The largest Pub/Sub message that is sent in one cluster bus frame. Larger ones are sent in fragments."""
 
 FRAGMENT_BYTES = 1 << 20
 
@@ -166,7 +162,7 @@ class Publishing:
             peer = self._members.get(node_id)
             if peer is None:
                 return False
-            if peer.failing or self._is_silent(node_id) or not _can_receive(peer, message):
+            if peer.failing or self._is_silent(node_id):
                 leaves.append(peer)
                 return False
             return True
@@ -184,17 +180,8 @@ class Publishing:
     def _send_to_leaf(self, peer: Peer, message: bus.Published) -> None:
         if peer.fail_holds():
             self._count_dropped(peer.node_id, message)
-        elif _can_receive(peer, message):
-            self._enqueue(peer, message, peer.node_id)
-        elif message.parts:
-            self._count_dropped(peer.node_id, message)
-            self._warn(
-                f"A published message of 8 MB or more is not sent to {peer.node_id}: upgrade that node."
-            )
         else:
-            for each in message.publications:
-                plain = bus.ShardPublished(*self._outbox.header(), each.channel, each.message)
-                self._outbox.send(peer, plain, reliable=True)
+            self._enqueue(peer, message, peer.node_id)
 
     def _receiver(self, node_id: str) -> _Receiver:
         receiver = self._receivers.get(node_id)
@@ -231,12 +218,8 @@ class Publishing:
 
     def _transmit(self, peer: Peer, frames: list[Frame]) -> None:
         for frame in frames:
-            message = frame.message
-            if peer.supports(Capability.RELIABLE_PUBLISH):
-                message = replace(message, floor=self._floor(peer.node_id, message))
-            # A member that was downgraded cannot parse the frames queued before that. _time_out() drops them.
-            if _can_receive(peer, message):
-                self._outbox.send(peer, message, reliable=True)
+            message = replace(frame.message, floor=self._floor(peer.node_id, frame.message))
+            self._outbox.send(peer, message, reliable=True)
 
     def _floor(self, node_id: str, message: bus.Published) -> int:
         """Returns the lowest sequence number that the member `node_id` should still wait for from this
@@ -268,9 +251,8 @@ class Publishing:
 
     def _time_out(self, peer: Peer, outbox: PublishOutbox) -> None:
         now_ms = self._env.now_ms
-        oldest = next(iter(outbox.in_flight.values()))
         is_lost = outbox.timeouts and now_ms - outbox.progress_ms > 2 * self._settings.node_timeout_ms
-        if is_lost or peer.fail_holds() or not _can_receive(peer, oldest.message):
+        if is_lost or peer.fail_holds():
             self._give_up(peer.node_id, outbox)
             return
         frames = outbox.time_out(now_ms)
@@ -312,9 +294,7 @@ class Publishing:
     # Receiving
 
     def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """Delivers an SPUBLISH that arrived in the old, unacknowledged format. A sender uses that format if
-        it runs the oldest supported release, or does not know yet that this node supports the newer one.
-        """
+        """Delivers an SPUBLISH from a node of release 1.4 that does not know our capabilities yet."""
         self._outbox.emit(Deliver(message.channel, message.message, sharded=True))
 
     def receive(self, source: Peer, message: bus.Published) -> None:
@@ -326,7 +306,7 @@ class Publishing:
         if message.until != self._me.node_id and type(message) is bus.Published:
             self._forward(message, Arc(self._me.node_id, message.until))
         if self._members.get(message.origin) is not None and message.life <= bus.COUNTER_MAX:
-            self._inbox.take(source, message)
+            self._inbox.take(message)
         else:
             self.losses.note_missed(self._env.now_ms)
             self._stats.publish_dropped += len(message.publications)
@@ -386,11 +366,6 @@ class Publishing:
         self._inbox.forget(node_id)
         for table in (self._receivers, self._runs, self._acks_due):
             table.pop(node_id, None)
-
-
-def _can_receive(peer: Peer, message: bus.Published) -> bool:
-    is_understood_by_all = type(message) is bus.Published and not message.parts
-    return is_understood_by_all or peer.supports(Capability.RELIABLE_PUBLISH)
 
 
 def _frames(publications: list[bus.Publication]) -> Iterator[tuple[tuple[bus.Publication, ...], int, int]]:

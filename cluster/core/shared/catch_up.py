@@ -18,7 +18,6 @@ from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.shared_messages import StampReply, StampRequest
 
 FIRST_REPEAT_MS: Final = 10
@@ -54,8 +53,6 @@ class CatchUp:
         self._nonce = self._cursor = self._forced_until_ms = 0
         self._repeat_ms = FIRST_REPEAT_MS
         self._replies: dict[str, StampReply] = {}
-        self._older: set[str] = set()
-        """The voters that run a release without shared state."""
 
     def begin(self, *, is_new: bool = False) -> None:
         """Starts the check again, because this node may have missed changes. `is_new` says that the node is
@@ -126,11 +123,9 @@ class CatchUp:
         self.due_ms = self._env.now_ms + self._repeat_ms
         self._repeat_ms = min(2 * self._repeat_ms, REPEAT_MS)
         peers = list(filter(None, map(self._members.get, sorted(self._voters.possible_ids()))))
-        self._older = {each.node_id for each in peers if each.lacks(Capability.SHARED_STATE)}
         self._cursor = self._cursor + BATCH if self._cursor + BATCH < len(peers) else 0
         for peer in peers[self._cursor : self._cursor + BATCH]:
-            if peer.supports(Capability.SHARED_STATE):
-                self._outbox.send(peer, StampRequest(*self._messenger.header(), self._nonce))
+            self._outbox.send(peer, StampRequest(*self._messenger.header(), self._nonce))
         self.receive_reply(self._reply(self._nonce))
         self.update()
 
@@ -149,22 +144,20 @@ class CatchUp:
         self._replies[reply.sender] = reply
         self._transfer.obtain(reply.agreed, reply.sender)
         replies = self._replies.values()
-        if len(replies) + len(self._older) >= reply.quorum and self._is_majority():
+        if len(replies) >= reply.quorum and self._is_majority():
             newest = max(replies, key=lambda each: (each.record_term, each.record_number, each.recorded))
-            # Members can have a newer version than the record names, after a takeover or under a coordinator
-            # of an earlier release.
+            # Members can have a newer version than the record names, after a takeover.
             needed = max(NO_STAMP if self.is_forced else newest.recorded, *(each.agreed for each in replies))
             self.needed = needed if self.needed is None else min(self.needed, needed)
 
     def _is_majority(self) -> bool:
         """Returns whether the answers are a majority by their senders' view of the voters."""
         voters = self._voters
-        older = {each for each in self._older if each in voters or not voters.ids}
         views: dict[tuple[int, int], list[StampReply]] = defaultdict(list)
         for reply in self._replies.values():
             views[reply.witness.voters, reply.quorum].append(reply)
         for (_, quorum), replies in views.items():
             replaced = voters.replaced(node_id for each in replies for node_id in each.witness.voted_out)
-            if 0 < quorum <= len(older.union(each.sender for each in replies) - replaced):
+            if 0 < quorum <= len({each.sender for each in replies} - replaced):
                 return True
-        return len(older) >= voters.quorum
+        return False

@@ -113,7 +113,7 @@ class Editor:
         statuses[self._members.me.node_id] = self._store.status
         newest = max(each.agreed for each in statuses.values())
         if newest > agreed:
-            # A takeover, or a coordinator of an earlier release, has lost the stamp that members still have.
+            # A takeover has lost the stamp that members still have.
             self._drop_draft("TRYAGAIN A member has newer shared users and settings")
             return newest
         if self._draft == agreed:

@@ -14,7 +14,6 @@ from starling.cluster.core.data.shared_io import NOT_SHARED, EditShared, SharedA
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
 
@@ -23,14 +22,9 @@ TIMEOUT_MS: Final = 8000
 PENDING_BYTES_MAX: Final = 2 * SIZE_MAX
 
 
-def why_unavailable(members: parts.Members, management: parts.Management) -> str:
+def why_unavailable(management: parts.Management) -> str:
     """Returns the error reply of a cluster that cannot share changes, or ""."""
-    if not management.is_managed:
-        return f"{NOT_SHARED} This cluster is not self-managing"
-    for peer in members.others:
-        if peer.lacks(Capability.SHARED_STATE):
-            return f"{NOT_SHARED} {peer.client_address} runs a release without shared users and settings"
-    return ""
+    return "" if management.is_managed else f"{NOT_SHARED} This cluster is not self-managing"
 
 
 @dataclass(slots=True)
@@ -60,7 +54,7 @@ class EditForwarder:
     def request(self, command: EditShared) -> None:
         """Raises CommandRefused, or answers later with a SharedAnswered effect."""
         edits = encode_edits(command.edits)
-        if error := why_unavailable(self._members, self._management):
+        if error := why_unavailable(self._management):
             raise CommandRefused(error)
         if len(edits) > SIZE_MAX:
             raise CommandRefused(TOO_LARGE)

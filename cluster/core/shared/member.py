@@ -77,7 +77,7 @@ class SharedMember:
     @property
     def why_unavailable(self) -> str:
         """The error reply if this cluster cannot share changes, or ""."""
-        return why_unavailable(self._members, self._management)
+        return why_unavailable(self._management)
 
     def reset(self) -> None:
         self.forwarder.reset()

@@ -33,7 +33,6 @@ from starling.cluster.core.data.shared_io import SharedChanged
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.state import parts
 from starling.cluster.spec.options import DIRECTIVES
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame, Reader
 from starling.protocol.gossip.shared_messages import UnstoredSettings
 
@@ -83,10 +82,6 @@ class Unstored:
     @property
     def names(self) -> list[str]:
         return sorted(name.decode() for _, name in self.entries)
-
-    @property
-    def is_supported(self) -> bool:
-        return not any(peer.lacks(Capability.UNSTORED_SETTINGS) for peer in self._members.others)
 
     def next_serial(self, key: Key, unix_ms: int) -> int:
         """Returns a serial above all that this node knows for the directive. The clock matters only between
@@ -141,7 +136,7 @@ class Unstored:
 
     def send(self, node_id: str, *, is_request: bool = False) -> None:
         peer = self._members.get(node_id)
-        if peer is not None and not peer.lacks(Capability.UNSTORED_SETTINGS):
+        if peer is not None:
             entries = encode_edits(key + each for key, each in self.entries.items())
             message = UnstoredSettings(*self._messenger.header(), entries, is_request, self._store.disk_fails)
             self._outbox.send(peer, message)

@@ -148,7 +148,13 @@ class Slots:
             self._states.change_holder(peer.node_id, successor.node_id if successor is not None else None)
         self._expect(successor, without(before, peer.claims))
         changed = before | peer.claims if epoch_changed else before ^ peer.claims
-        if self._states.slots_in(DEFENDED) & peer.claims and self._outbids_left and self._may_outbid():
+        # With write acks, a majority must grant the epoch. It would otherwise take all the slots back from a
+        # replica that has replaced this node unnoticed.
+        if (
+            self._states.slots_in(DEFENDED) & peer.claims
+            and self._outbids_left
+            and not self._settings.write_acks
+        ):
             self._outbid(peer, changed)
         self.resolve(changed)
         self._note_stale(peer)
@@ -203,15 +209,6 @@ class Slots:
         if not self._members.same_shard(peer, self._me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
             self._outbids_left -= self._config_epoch.outbid(peer)
-
-    def _may_outbid(self) -> bool:
-        """Returns whether this node may raise its config epoch without the approval of a majority.
-
-        Without cluster-write-acks it always may. With it, the answer is no if a replica could have replaced
-        this node unnoticed, because the greater epoch would take all the slots back from that replica.
-        """
-        slot_map = self._slot_map
-        return not self._settings.write_acks or (slot_map.is_ok and not slot_map.claims_need_consent())
 
     def _expect(self, successor: Peer | None, slots: int) -> None:
         """Lets `successor` briefly count as the owner of slots that a member has released and no node claims
@@ -535,7 +532,7 @@ class Slots:
         if self._slot_map.claims_need_consent():
             self._slot_map.marks.set_importing(slotset.to_slots(assigned), source.node_id)
             self.accept(assigned)
-        elif self._may_outbid():
+        else:
             count = assigned.bit_count()
             text = f"Claiming slots that node {source.node_id} has handed over: {count}"
             self._outbox.trace("notice", text)

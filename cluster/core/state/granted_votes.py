@@ -39,7 +39,7 @@ class GrantedVotes:
         self._permanent_fences: dict[str, int] = {}
         """By primary id, the highest epoch of a vote about that primary's slots that cannot be withdrawn.
 
-        Only a vote's candidate can withdraw it, and older releases neither save nor report the candidate.
+        Only a vote's candidate can withdraw it, and a stored fence may not name the candidate.
         """
         self._permanent_against: dict[str, int] = {}
         """The same, without the votes that are known to have re-elected the primary."""

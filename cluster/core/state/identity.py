@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 from starling.cluster.core.effects import IdentityChanged, ServingChanged
-from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
-from starling.protocol.gossip.capabilities import Capability
 
 
 class Identity:
     """Invariant: a process that does not hold its id is cut off from the members, as by a partition."""
 
-    def __init__(self, outbox: Outbox, members: Members) -> None:
+    def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
-        self._members = members
         self.holder_address = ""
         """The client address of the process that has this node's id instead, or ""."""
         self.is_confirmed = True
         """Whether a member's answer has reached this process at the id's address. Until then it does not
         replicate, because its acks would count for whichever process is there.
         """
-        self._members_had_check = False
 
     @property
     def is_held(self) -> bool:
@@ -30,18 +26,9 @@ class Identity:
     def refusal(self) -> str:
         return f"This node stays out of the cluster: the process at {self.holder_address} has its node id"
 
-    def restore(self, *, members_have_check: bool) -> None:
-        self._members_had_check, self.is_confirmed = members_have_check, False
+    def restore(self) -> None:
+        self.is_confirmed = False
         self._outbox.mute(is_muted=True)
-
-    def members_have_check(self) -> bool:
-        """Returns whether the members support IdCheck. If so, their silence means that they are down or
-        unreachable, and must not count as consent.
-        """
-        known = {peer.capabilities for peer in self._members.others if peer.capabilities is not None}
-        if not known:
-            return self._members_had_check and bool(self._members.others)
-        return all(Capability.ID_CHECK in capabilities for capabilities in known)
 
     def yield_to(self, address: str) -> None:
         self.holder_address, self.is_confirmed = address, False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -20,7 +20,6 @@ from starling.cluster.core.state.member_list import (
     without_id,
 )
 from starling.cluster.core.state.outbox import Outbox
-from starling.protocol.gossip.capabilities import DATA_FEATURES
 
 
 class Members:
@@ -34,8 +33,6 @@ class Members:
       `failed_primaries` those that own slots and are FAIL.
     - `changes`: counts the changes of failure flags, slot owners, roles and voters.
     - `saved_incarnation`: the upper bound on this node's incarnations that nodes.conf stores.
-    - `lacking`: the DATA_FEATURES that members lacked when they last answered, which nodes.conf stores too. A
-      new member lacks none until it answers, so that adding a node interrupts no writes.
     """
 
     def __init__(self, env: Environment, outbox: Outbox, me: Peer, base: SharedView) -> None:
@@ -47,7 +44,6 @@ class Members:
         self.failing_primaries: set[str] = set()
         self.failed_primaries: set[str] = set()
         self.changes, self.saved_incarnation = 0, me.incarnation
-        self.lacking: dict[str, int] = {}
         self._index(base)
 
     def _index(self, base: SharedView) -> None:
@@ -70,12 +66,9 @@ class Members:
         self.peers.start_from(base)
         self.changes += 1
         self._index(base)
-        for peer in base.peers.values():
-            self.note_features(peer.node_id, peer.capabilities or 0)
 
-    def restore(self, saved: Iterable[Peer], features: Mapping[str, int]) -> None:
+    def restore(self, saved: Iterable[Peer]) -> None:
         for peer in (each for each in saved if each.node_id != self.me.node_id):
-            self.note_features(peer.node_id, features[peer.node_id])
             # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without them.
             # Nodes that have the voters will resend it. If none has, the failure is detected again within the
             # node timeout.
@@ -130,7 +123,7 @@ class Members:
         """
         if new.is_replica or old.is_replica or new.config_epoch <= old.config_epoch:
             return False
-        # Older releases could leave two working primaries with one shard id. Their slots are disjoint.
+        # A stored nodes.conf can have two working primaries with one shard id. Their slots are disjoint.
         return self.same_shard(new, old) and (not old.owned or bool(new.claims & old.claims))
 
     def successor(self, primary: Peer) -> Peer | None:
@@ -164,12 +157,6 @@ class Members:
         if before != peer.record_hash:
             self.view.change(peer.node_id, before, peer.record_hash)
 
-    def note_features(self, node_id: str, capabilities: int) -> None:
-        if lacking := DATA_FEATURES & ~int(capabilities):
-            self.lacking[node_id] = lacking
-        else:
-            self.lacking.pop(node_id, None)
-
     def add(self, peer: Peer) -> None:
         self.peers[peer.node_id] = peer
         self.rehash(peer)
@@ -179,7 +166,6 @@ class Members:
     def remove(self, peer: Peer) -> None:
         del self.peers[peer.node_id]
         self.set_primary(peer, None)
-        self.lacking.pop(peer.node_id, None)
         self.failing.pop(peer.node_id, None)
         self.failing_primaries.discard(peer.node_id)
         self.failed_primaries.discard(peer.node_id)

@@ -23,12 +23,17 @@ SAVE_MAX_MS = 30_000
 CONTACTS_MAX = 64
 
 
-def needs_id(message: Message) -> bool:
-    """Returns False for the messages of the id check, which include the query for capabilities."""
+def is_about_capabilities(message: Message) -> bool:
+    """Returns whether the message is the query for a node's capabilities, or the answer."""
     match message:
-        case IdCheck() | IdStatus() | IdInUse() | Rumors(rumors=()) | RumorAcks(acks=()):
-            return False
-    return True
+        case Rumors(rumors=()) | RumorAcks(acks=()):
+            return True
+    return False
+
+
+def needs_id(message: Message) -> bool:
+    """Returns whether only the process that holds its node id may send or handle the message."""
+    return not (isinstance(message, IdCheck | IdStatus | IdInUse) or is_about_capabilities(message))
 
 
 class Outbox:
@@ -75,11 +80,13 @@ class Outbox:
         self.effects.append(Trace(level, text))
 
     def send(self, to: Peer | Address, message: Message, *, reliable: bool = False) -> None:
-        """Queues a bus message for a member or an address, unless the address is unknown."""
+        """Queues a bus message for a member or an address, unless that is refused or unknown."""
         if to is self._me:
             self.to_myself.append(message)  # In an unsharded cluster, a candidate is also a voter.
             return
         if isinstance(to, Peer):
+            if to.is_refused and not is_about_capabilities(message):
+                return
             reliable = reliable or to.node_id in self.by_link
             address, receiver = Address(to.host, to.bus_port), "" if to.handshake else to.node_id
         else:

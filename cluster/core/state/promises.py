@@ -15,7 +15,7 @@ from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.state.votes import Votes
-from starling.protocol.gossip.messages import COUNTER_MAX, FIRST_PROBE_NUMBER, Probe
+from starling.protocol.gossip.messages import COUNTER_MAX
 
 
 @dataclass(eq=False, repr=False)
@@ -87,14 +87,14 @@ class Promises:
         if is_new_voter:
             self.assume_unknown(self._env.now_ms + longest_ms)
 
-    def promise(self, peer: Peer, probe: Probe) -> int:
+    def promise(self, peer: Peer) -> int:
         """Records that we ack a probe without disputing the sender's slots. Returns the duration that the ack
         is to state, or 0 if the sender has no use for it.
         """
         duration_ms = min(self._env.settings.node_timeout_ms, COUNTER_MAX)
         self.give(peer.node_id, self._env.now_ms + duration_ms)
         self._acked_ms[peer.node_id] = self._env.now_ms
-        if not self._votes.uses_records or probe.number < FIRST_PROBE_NUMBER:
+        if not self._votes.uses_records:
             return 0
         if self.note_duration(self._env.now_ms, duration_ms):
             self._outbox.save(durable=True)

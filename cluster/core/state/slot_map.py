@@ -23,7 +23,6 @@ from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import ALL_SLOTS
 from starling.protocol.keyslot import SLOTS
 
@@ -121,18 +120,13 @@ class SlotMap:
         """Returns whether this primary owns or imports slots, or has the keys of an atomic migration."""
         if self._me.is_replica:
             return False
-        if self._me.owned or self.own_migrations:
-            return True
-        return bool(self.importing) and self._voters_support_slot_failover()
+        return bool(self._me.owned or self.own_migrations or self.importing)
 
     def claims_need_consent(self) -> bool:
         """Returns whether this node may take ownership of an imported slot only after its replicas know of it
         and a majority of primaries has approved a new config epoch (cluster-write-acks).
         """
-        return bool(self._env.settings.write_acks) and self._voters_support_slot_failover()
-
-    def _voters_support_slot_failover(self) -> bool:
-        return not any(voter.lacks(Capability.SLOT_FAILOVER) for voter in self._members.primaries)
+        return bool(self._env.settings.write_acks)
 
     def replicated_target(self, slot: int) -> str:
         """Returns the id of the node that this replica's primary is migrating the slot to, or ""."""

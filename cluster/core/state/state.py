@@ -26,7 +26,7 @@ class State:
         self.env = env
         self.outbox = outbox = Outbox(env, me, self._header)
         self.members = members = Members(env, outbox, me, base)
-        self.identity = Identity(outbox, members)
+        self.identity = Identity(outbox)
         self.voters = Voters(env, outbox, members)
         self.slot_map = SlotMap(env, outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)

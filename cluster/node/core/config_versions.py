@@ -2,7 +2,7 @@
 
 It includes two checksums. That of the whole file exposes a `nodes.conf.recent` that a power cut has torn. The
 other omits addresses and whitespace, because startup scripts routinely replace IP addresses in nodes.conf.
-A nodes.conf with any other edit always wins, like one from an older release or from Redis.
+A nodes.conf with any other edit always wins, like one without that variable.
 """
 
 from __future__ import annotations

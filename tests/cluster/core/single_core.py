@@ -185,5 +185,5 @@ def with_id(core: Core, node_id: str) -> Core:
     del core.peers[me.node_id]
     me.node_id = node_id
     core.peers[me.node_id] = me
-    core.members.restore((), {})
+    core.members.restore(())
     return core

@@ -10,7 +10,6 @@ from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, S
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
-from tests.cluster.core.membership.old_release import restart_as_41037ec
 from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import node_id
 
@@ -72,15 +71,6 @@ def test_a_restarted_node_knows_the_addresses_before_it_hears_from_anyone():
     cluster.run(2000)
     core = cluster.restart("n2").core
     assert core.peers[cluster.id("n1")].client_endpoint == ENDPOINT
-
-
-def test_old_members_do_not_hold_up_a_change():
-    cluster = formed(3, 1)
-    for name in ("n3", "n4", "n5"):
-        restart_as_41037ec(cluster, name)
-    cluster.configure("n1", "client_endpoint", ENDPOINT)
-    cluster.until(lambda: seen(cluster, "n1", without=("n3", "n4", "n5")) == {ENDPOINT}, 5000)
-    assert seen(cluster, "n1") == {ENDPOINT, NO_CLIENT_ENDPOINT}
 
 
 def test_the_fields_that_valkey_writes_to_nodes_conf_are_read():

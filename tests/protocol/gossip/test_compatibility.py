@@ -35,7 +35,7 @@ def test_a_stream_continues_after_an_unknown_frame(header):
     assert encoded_bytes(unknown) == len(frame)
 
 
-def test_a_frame_of_a_release_before_41037ec_points_to_the_upgrade_guide():
+def test_a_frame_of_an_earlier_layout_points_to_the_upgrade_guide():
     frame = bytearray(encode(PROBE))
     frame[2] = 4
     with pytest.raises(MalformedFrame, match=r"docs/upgrading\.md"):

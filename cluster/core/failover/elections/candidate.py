@@ -38,7 +38,6 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ClaimFact,
     ElectionEnded,
@@ -160,8 +159,7 @@ class Candidate:
         self._lose()
 
     def _release(self, voter: Peer, primary_id: str, epoch: int) -> None:
-        if voter.supports(Capability.EXTENSIBLE):
-            self._outbox.send(voter, ElectionEnded(*self._outbox.header(), primary_id, epoch))
+        self._outbox.send(voter, ElectionEnded(*self._outbox.header(), primary_id, epoch))
 
     def may_be_overtaken(self, stall_ms: int) -> bool:
         """Returns whether the voters may have elected another replica while this process was stalled. That is

@@ -27,7 +27,6 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import CrashCheck, CrashConfirmed
 
 REPEAT_MIN_MS = 20
@@ -191,8 +190,7 @@ class Crashes:
         request = CrashCheck(*self._outbox.header(), primary.node_id)
         confirmed = self._confirmations()
         for voter in self._voters.peers:
-            is_due = voter is not primary and voter.node_id not in confirmed
-            if is_due and voter.supports(Capability.FAST_FAILOVER):
+            if voter is not primary and voter.node_id not in confirmed:
                 self._outbox.send(voter, request)
 
     def _confirmations(self) -> list[str]:

@@ -15,7 +15,6 @@ from starling.cluster.core.failover.elections import ranking
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.outbox import SAVE_MAX_MS
-from starling.protocol.gossip.capabilities import Capability
 
 DELAY_MAX_MS = 500
 JITTER_MAX_MS = 200
@@ -64,9 +63,6 @@ class ElectionTimer:
         )
 
     def _jitter_max_ms(self) -> int:
-        primary = self._members.my_primary()
-        if primary is not None and primary.lacks(Capability.ID_CHECK):
-            return DELAY_MAX_MS  # Releases up to 1.1 take longer to notice that they are cut off.
         return JITTER_MAX_MS if ranking.siblings(self._members) else 0
 
     def update_rank(self) -> None:

@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from starling.cluster.core.server_reports import WritesSaved
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import LastWrite
 
 
 def notify_replicas(outbox: parts.Outbox, members: parts.Members, saved: WritesSaved) -> None:
     for peer in filter(None, map(members.get, saved.unlinked_replicas)):
-        is_behind = peer.replication_offset < saved.offset
-        if is_behind and not peer.seems_down() and peer.supports(Capability.EXTENSIBLE):
+        if peer.replication_offset < saved.offset and not peer.seems_down():
             outbox.send(peer, LastWrite(*outbox.header(), saved.offset))
 
 

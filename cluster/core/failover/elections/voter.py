@@ -26,7 +26,6 @@ from starling.cluster.core.failover.elections.crashes import Crashes
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import InSync, Vote, VoteRefused, VoteRequest, VoterListUpdate
 
 VOTES_KEPT = 4096
@@ -127,7 +126,7 @@ class Voter:
         epoch again, until their elections time out.
         """
         primary = self._primary_to_replace(source)
-        if primary is None or not _may_back_off(source):
+        if primary is None or not source.is_replica:
             return ""
         return self._holder(primary, source.node_id)
 
@@ -157,9 +156,8 @@ class Voter:
             votes.end_hold(primary.node_id, holder_id)
             return ""
         self._crashes.check_candidate(holder)
-        if holder.supports(Capability.FAST_FAILOVER):
-            # A candidate that has restarted or cannot win answers with ElectionEnded.
-            outbox.send(holder, VoteRefused(*outbox.header(), 0, holder_id))
+        # A candidate that has restarted or cannot win answers with ElectionEnded.
+        outbox.send(holder, VoteRefused(*outbox.header(), 0, holder_id))
         return holder_id
 
     @staticmethod
@@ -197,23 +195,21 @@ class Voter:
     def _send_vote(self, source: Peer, epoch: int) -> None:
         saved = self._management.saved
         vote = Vote(*self._outbox.header(), epoch, self._records.all(), self._records.voted_out())
-        if saved.term and not source.lacks(Capability.AUTOPILOT):
+        if saved.term:
             vote = replace(vote, coordinator_term=saved.term, coordinator_record=saved.record)
-        version = self._voters.stated_version
-        if version or source.supports(Capability.EXTENSIBLE):
-            primary = self._primary_to_replace(source)
-            record = self._records.about(primary) if primary is not None else None
-            if primary is source and (last := self._records.of_departed_successor(source)):
-                record = last
-                if successor := self._members.get(last.primary_id):
-                    self._outbox.send_claim(source, successor)
-            vote = replace(
-                vote,
-                open_votes=self._votes.open_votes(),
-                voters_version=version,
-                shard_record=record,
-                missed_ms=source.missed_ms,
-            )
+        primary = self._primary_to_replace(source)
+        record = self._records.about(primary) if primary is not None else None
+        if primary is source and (last := self._records.of_departed_successor(source)):
+            record = last
+            if successor := self._members.get(last.primary_id):
+                self._outbox.send_claim(source, successor)
+        vote = replace(
+            vote,
+            open_votes=self._votes.open_votes(),
+            voters_version=self._voters.stated_version,
+            shard_record=record,
+            missed_ms=source.missed_ms,
+        )
         self._outbox.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:
@@ -248,7 +244,7 @@ class Voter:
         if not (primary.failed or message.force or self._crashes.is_down(primary)):
             return "its master is up"
         if rival_id := self._holder(primary, source.node_id):
-            if _may_back_off(source):
+            if source.is_replica:
                 refusal = VoteRefused(*self._outbox.header(), message.election_epoch, rival_id)
                 self._outbox.answer(source, refusal)
             return "another replica of its master got our vote recently"
@@ -257,7 +253,3 @@ class Voter:
     def voted_to_replace(self, peer: Peer) -> bool:
         """Returns whether this node recently voted for a replica to replace this primary."""
         return not peer.is_replica and bool(self._holder(peer))
-
-
-def _may_back_off(candidate: Peer) -> bool:
-    return candidate.is_replica and candidate.supports(Capability.FAST_FAILOVER)

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from starling.cluster.core.failover.elections.ranking import preference
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
@@ -68,12 +67,8 @@ class DiskCheck:
         self._repeat_ms = self._env.now_ms + _REPEAT_MS
         request = DiskCheckRequest(*self._outbox.header(), self._ends_ms)
         for member in {each.node_id: each for each in (*self._replicas, *self._voters.peers)}.values():
-            if member is self._me or member.failing or member.node_id in self._passed:
-                continue
-            if member.supports(Capability.DISK_CHECK):
+            if not (member is self._me or member.failing or member.node_id in self._passed):
                 self._outbox.send(member, request, reliable=True)
-            else:
-                self._passed.add(member.node_id)
         if self._me.node_id not in self._passed and self._save():  # Our own vote needs the same proof.
             self._passed.add(self._me.node_id)
 

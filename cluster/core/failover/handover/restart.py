@@ -327,9 +327,7 @@ class Restart:
         reconnected to this restarted primary and have lost nothing in a restart of their own.
         """
         return {
-            each
-            for each in self._in_sync_ids() & self._reports.keys()
-            if self._data(each).state.is_complete and not self._reports[each][1].is_estimate
+            each for each in self._in_sync_ids() & self._reports.keys() if self._data(each).state.is_complete
         }
 
     def _decisive_replicas(self) -> set[str]:
@@ -451,13 +449,11 @@ class Restart:
         """Records that a replica has declined this restarted primary's request to take over, because the
         replica lacks the data.
 
-        This matters in two cases. A replica that runs an older Starling release does not say in its
-        replication handshake whether it has restarted too, so we learn that only when it declines. And if all
-        we have is the record of an atomic migration, the replica may already have seen that migration end.
+        This matters only if all we have is the record of an atomic migration. The replica may already have
+        seen that migration end.
         """
-        entry = self._reports.get(source.node_id)
         has_only_records = not (self._me.claims or self._slot_map.importing)
-        if entry is not None and (entry[1].is_estimate or has_only_records) and not message.has_data:
+        if source.node_id in self._reports and has_only_records and not message.has_data:
             self._declined.add(source.node_id)
 
     # The replica
@@ -485,8 +481,7 @@ class Restart:
             # A full sync that began before the primary restarted will not finish. Answer later: we still have
             # our old data once that link closes.
             return
-        # Older releases ask every in-sync replica without comparing data, so accept such a request only if
-        # this replica has synced since its own start.
+        # Unless the primary has compared our data with its own, we must have synced since our own start.
         was_chosen = is_our_primary and self._local_copy.primary_is_comparing
         has_data = was_chosen or (is_our_primary and self._local_copy.data.state.is_complete)
         self._outbox.answer(source, RestartedWithoutDataAck(*self._outbox.header(), has_data))

@@ -15,7 +15,7 @@ in common. So there is one rule: **a vote moves only when a majority of the vote
 - An election's winner waits up to 300 ms to be listed. The failover would otherwise look complete while one
   more failure still cost the majority.
 
-An empty list means that the slot owners vote as such, which is all that older releases know.
+An empty list means that the slot owners vote as such.
 
 See docs/internals/write-acks.md.
 """
@@ -31,7 +31,6 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 
@@ -81,34 +80,31 @@ class VoterAgreement:
 
     def counts(self, source: Peer, version: int) -> bool:
         """Returns whether an answer that states this version counts. If not, the newer list is exchanged."""
-        if not version and source.lacks(Capability.AGREED_VOTERS):
-            self._suspend(f"node {source.node_id} runs an older release")
-        elif version != self._voters.stated_version and self._env.now_ms >= self._next_comparison_ms:
+        if version != self._voters.stated_version and self._env.now_ms >= self._next_comparison_ms:
             self._next_comparison_ms = self._env.now_ms + DELAY_MS
             self._compare(source)
         return self._voters.counts(version)
 
     def _compare(self, peer: Peer) -> None:
-        outbox = self._outbox
-        if peer.supports(Capability.AGREED_VOTERS):
-            outbox.answer(peer, VoterProposal(*outbox.header(), self._voters.sharded_list.agreed.version))
+        version = self._voters.sharded_list.agreed.version
+        self._outbox.answer(peer, VoterProposal(*self._outbox.header(), version))
 
     def note_override(self) -> None:
         """Records that the operator has given this node slots or a config epoch without a vote."""
         self._is_overridden = True
 
-    def _suspend(self, reason: str) -> None:
+    def _suspend(self) -> None:
         """Gives up the list without agreement. The slot owners vote until they have agreed on a new one."""
-        if self._voters.stated_version:
-            self._outbox.trace("warning", f"Giving up the list of voters: {reason}")
-            self._adopt(VoterList(0, self._new_series(), ()))
-            self._spread()
+        reason = "too many of them were replaced or forgotten by user request"
+        self._outbox.trace("warning", f"Giving up the list of voters: {reason}")
+        self._adopt(VoterList(0, self._new_series(), ()))
+        self._spread()
 
     def _new_series(self) -> int:
         """Returns the version for a list that does not follow from an agreed one.
 
         The version is random, so that two such lists differ. It also grows with the epoch, so that it exceeds
-        that of any earlier list, even one that this node has forgotten in a downgrade.
+        that of any earlier list, even one that this node has never seen.
         """
         last = max(self._voters.sharded_list.agreed.version // _SERIES, min(self._epochs.current, 1 << 28))
         return (last + 1) * _SERIES + self._env.rng.randrange(_SERIES // 2)
@@ -131,7 +127,7 @@ class VoterAgreement:
     def _spread(self) -> None:
         message = self._states.own()
         for peer in self._members.others:
-            if peer.supports(Capability.AGREED_VOTERS) and not peer.fail_holds():
+            if not peer.fail_holds():
                 self._outbox.send(peer, message)
 
     def receive_state(self, source: Peer, message: VoterState) -> None:
@@ -252,9 +248,6 @@ class VoterAgreement:
             self._round = self._due_ms = None
             return
         if not self._voters.stated_version:
-            if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in self._members.others):
-                self._round, self._due_ms = None, now_ms + REPEAT_MS + self._delay_ms()
-                return
             self._voters.await_list(is_due=True)
         self._due_ms = self._due_ms or now_ms + self._delay_ms()
         if now_ms < self._due_ms:
@@ -273,7 +266,7 @@ class VoterAgreement:
         elif 2 * len(self._members.failing_primaries) < len(self._members.primary_ids):
             lost = {*voters.failing_ids}.difference(self._members.primary_ids, self._management.removed)
             if any(self._is_overridden or each not in self._members.peers for each in lost):
-                self._suspend("too many of them were replaced or forgotten by user request")
+                self._suspend()
 
     def _send(self, round_: _Round) -> None:
         self._due_ms = self._env.now_ms + round_.repeat_ms
@@ -285,7 +278,7 @@ class VoterAgreement:
         header = *self._outbox.header(), self._voters.sharded_list.agreed.version
         # Always ask ourselves too. Our answer triggers a recount, and fewer answers may be needed by now.
         for peer in map(self._members.peers.get, sorted({*ids, self._me.node_id})):
-            if peer is not None and peer.supports(Capability.AGREED_VOTERS):
+            if peer is not None:
                 self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
 
     def receive_promise(self, source: Peer, message: VoterPromise) -> None:

@@ -21,7 +21,6 @@ from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
 from starling.protocol.gossip.slotset import without
 
@@ -70,13 +69,11 @@ class EpochGrants:
         """
         if self._config_epoch.collided_epoch is None:
             return
-        if self._config_epoch.collided_epoch != self._me.config_epoch or not self._me.claims:
-            self._config_epoch.end_collision()
-        elif not self._slot_map.claims_need_consent():
-            # Some voters run an older release without epoch grants, so use a re-election.
-            self._config_epoch.end_collision()
-            self._reelection.start_soon()
-        elif self.request():
+        if (
+            self._config_epoch.collided_epoch != self._me.config_epoch
+            or not self._me.claims
+            or self.request()
+        ):
             self._config_epoch.end_collision()
 
     def request(self) -> bool:
@@ -104,7 +101,7 @@ class EpochGrants:
             self._expires_ms = now_ms + self._env.settings.election_ms + self._outbox.disk_allowance_ms
         self._sent_version = self._me.claim_version
         message = EpochRequest(*self._outbox.header(), self._epoch, self._me.claim_fact())
-        self._request.send(message, skip={self._me.node_id}, needs=Capability.SLOT_FAILOVER)
+        self._request.send(message, skip={self._me.node_id})
         return self._is_granted() and self.request()
 
     def _is_granted(self) -> bool:

@@ -9,7 +9,7 @@ A newly promoted primary starts with no agreed list, and a new epoch repeats the
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from starling.cluster.core.effects import InSyncChanged
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
@@ -18,7 +18,6 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,
     InSync,
@@ -127,14 +126,18 @@ class InSyncSets:
 
     def _send(self) -> None:
         assert self._record is not None
-        message = InSync(*self._outbox.header(), self._record)
         self._is_sole = not self._old_leases_ended and self._is_sole_primary()
-        extended = replace(message, is_sole_primary=self._is_sole, old_leases_ended=self._old_leases_ended)
+        message = InSync(
+            *self._outbox.header(),
+            self._record,
+            is_sole_primary=self._is_sole,
+            old_leases_ended=self._old_leases_ended,
+        )
         # Until there is agreement, ask every voter again. Its last ack may have disqualified another voter
         # because of a failover vote that has been withdrawn since.
         settled, repeat_ms = ({}, REPEAT_MS) if self.is_proposing() else (self._request.answers, REMIND_MS)
         for voter in self._request.next_round(skip={self._me.node_id, *settled}, repeat_ms=repeat_ms):
-            self._outbox.send(voter, extended if voter.supports(Capability.EXTENSIBLE) else message)
+            self._outbox.send(voter, message)
 
     def _is_sole_primary(self) -> bool:
         """Returns whether every earlier primary of this shard has stepped down, so that none can still serve

@@ -32,7 +32,6 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Ack, SyncRecord
 
 RETRY_MS = 100
@@ -102,9 +101,7 @@ class ReadLease:
         )
 
     def _replica_promise(self, node_id: str) -> _Promise:
-        peer = self._members.get(node_id)
-        is_bound = peer is not None and peer.supports(Capability.FAST_FAILOVER)
-        return self._by_replicas.get(node_id, _NO_PROMISE) if is_bound else _NO_PROMISE
+        return self._by_replicas.get(node_id, _NO_PROMISE) if self._members.get(node_id) else _NO_PROMISE
 
     def deadline_ms(self) -> int | None:
         if not (self._settings.write_acks and self._slot_map.can_be_failed_over()):
@@ -139,7 +136,7 @@ class ReadLease:
         if not self._settings.write_acks:
             return
         timeout_ms = self._settings.node_timeout_ms
-        duration_ms = min(timeout_ms, ack.promise_ms or timeout_ms)  # Older releases state no duration.
+        duration_ms = min(timeout_ms, ack.promise_ms or timeout_ms)  # A node without records states none.
         promise = self._by_replicas[node_id] = _Promise(sent_ms, replica_lease_ms(duration_ms))
         if peer.primary_id == self._me.node_id:
             self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))

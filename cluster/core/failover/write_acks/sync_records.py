@@ -9,7 +9,7 @@ record has its primary's config epoch. No acknowledged write is lost, for these 
   stored the record first, it refuses candidates that the record leaves out. If it voted first, it has stored
   no record of that primary since: a vote sets a *vote fence*, which blocks records of a lower epoch. Both
   rules apply to the owner of the requested slots, whichever primary the candidate was last seen to replicate.
-- Majorities overlap because votes move only by agreement (voter_agreement.py). Beside an older release, a
+- Majorities overlap because votes move only by agreement (voter_agreement.py). While there is no list, a
   voter may instead be replaced without knowing it. Votes carry the records, so its successor knows
   everything that the electing majority knew. The old voter's record acks, votes and probe acks must then stop
   counting. Each of those messages lists the primaries that its sender has voted to replace (the *voted-out*
@@ -112,7 +112,7 @@ class SyncRecords:
             for each in self._votes.records.values()
             if primary.node_id in each.members or each.shard_id == shard_id
             if not self._owns_slots(each.primary_id)
-            # Older releases could leave two working shards with one id.
+            # A stored nodes.conf can have two working shards with one id.
             if primary.node_id in each.members
             or sum(self._members.shard_id(peer) == shard_id for peer in self._members.primaries) < 2
         ]
@@ -304,7 +304,7 @@ class SyncRecords:
             if node_id == old.primary_id or self._members.shard_id(successor) != old.shard_id:
                 continue
             own = self._votes.records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
-            # Older releases could leave two working shards with one id.
+            # A stored nodes.conf can have two working shards with one id.
             is_same_shard = not {node_id, *self._members.replica_index.of(node_id)}.isdisjoint(old.members)
             if is_same_shard and recency(own) < recency(old) and old.config_epoch < successor.config_epoch:
                 fence = max(own.vote_fence, old.vote_fence)

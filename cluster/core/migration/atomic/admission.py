@@ -26,7 +26,6 @@ from starling.cluster.core.data.migration_records import (
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 
 
 def check_migration(
@@ -47,7 +46,6 @@ def check_migration(
     source, target = _primary(members, source_id), _primary(members, target_id)
     if members.same_shard(source, target):
         raise CommandRefused("ERR The source and the target belong to the same shard")
-    _check_capabilities(members, source, target)
     is_involved = members.me in (source, target)
     if is_involved:
         _check_overlap(members, slot_map, slots)
@@ -75,22 +73,6 @@ def _primary(members: parts.Members, node_id: str) -> Peer:
         # by which the record finds the other shard.
         raise CommandRefused(f"TRYAGAIN Node {node_id} has not announced its promotion yet")
     return peer
-
-
-def _check_capabilities(members: parts.Members, source: Peer, target: Peer) -> None:
-    """Refuses the migration if any member runs a release without it.
-
-    An old replica of either shard would ignore the migration's records, and an old voter would not confirm
-    the new owner. Any other member can become one of those. A member that is down may not have reported its
-    capabilities, and does not stand in the way.
-    """
-    for peer in members.others:
-        if peer.lacks(Capability.ATOMIC_MIGRATION):
-            raise CommandRefused(f"ERR Atomic slot migration is not supported by node {peer.node_id}")
-    for peer in members.others:
-        takes_part = peer.owned or peer is target or peer.primary_id in (source.node_id, target.node_id)
-        if takes_part and peer.capabilities is None and not peer.failing:
-            raise CommandRefused(f"TRYAGAIN Node {peer.node_id} has not reported its capabilities yet")
 
 
 def _check_overlap(members: parts.Members, slot_map: parts.SlotMap, slots: int) -> None:

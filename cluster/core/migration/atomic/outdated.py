@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import without
 
 
@@ -46,11 +45,7 @@ class OutdatedKeys:
         outdated = self._slot_map.departed
         # With cluster-write-acks, only a replica that has the records is elected. Without it, a primary
         # deletes the keys of any slot that it loses, and its successor only catches up with that.
-        if (
-            predecessor
-            and predecessor.supports(Capability.ATOMIC_MIGRATION)
-            and not self._env.settings.write_acks
-        ):
+        if predecessor and not self._env.settings.write_acks:
             self.marks_changed()
             outdated |= without(slotset.ALL_SLOTS, self._ever_open)
         kept = self._me.owned | self._slot_map.uncovered | slotset.from_slots(self._slot_map.importing)

@@ -23,7 +23,6 @@ from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 
 _LOGGED_RANGES_CHARS = 60
@@ -178,9 +177,6 @@ class MigrationTable:
     def interruption(self, task: Task) -> str:
         """Returns why the copying of keys cannot go on, or "" if it can."""
         peer = self.find_peer(task)
-        for replica_id in self._members.replica_index.of(self._me.node_id):
-            if self._members.peers[replica_id].lacks(Capability.ATOMIC_MIGRATION):
-                return f"replica {replica_id} does not support atomic slot migration"
         if peer is None or peer.node_id != task.record.peer_id:
             return "the other node is no longer the primary of its shard"
         return "the other node has failed" if peer.fail_holds() else ""

@@ -17,7 +17,6 @@ from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, OwnerCheck, OwnerConfirmed
 from starling.protocol.gossip.slotset import without
 
@@ -152,7 +151,7 @@ class Target:
         record = task.record
         me = self._me
         check = OwnerCheck(*self._outbox.header(), record.migration_id, record.slots, me.claim_fact())
-        task.confirmation.send(check, skip={me.node_id, *skipped}, needs=Capability.EXTENSIBLE)
+        task.confirmation.send(check, skip={me.node_id, *skipped})
 
     def voters_changed(self) -> None:
         for task in self._table.tasks.values():

@@ -19,7 +19,6 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import StillMigrating, Vote
 
 
@@ -127,11 +126,8 @@ class SlotFailover:
     def _adopt(self, predecessor: Peer) -> None:
         """Takes the slots that our former primary still owns. It gained them just before we replaced it, so
         the failover did not include them.
-
-        Nothing is taken from a former primary that runs an older Starling release. Such a node stays a
-        primary when it has no slots, so its slots may have been assigned to it after the failover.
         """
-        if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
+        if predecessor.is_replica:
             self._predecessor_id = None
             return
         is_replaced = predecessor.config_epoch < self._me.config_epoch
@@ -152,7 +148,7 @@ class SlotFailover:
             self._outbox.trace("notice", f"Slots open with {node_id} are now open with {primary.node_id}")
             self._outbox.save(now=True)
             self._outbox.emit(ServingChanged())
-            if migrating and primary.supports(Capability.SLOT_FAILOVER):
+            if migrating:
                 notice = StillMigrating(*self._outbox.header(), slotset.from_slots(migrating))
                 self._outbox.send(primary, notice, reliable=True)
 

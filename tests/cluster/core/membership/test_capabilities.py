@@ -1,7 +1,4 @@
-"""Tests how nodes learn which optional cluster bus features the others support.
-
-tests/e2e/test_upgrade.py tests this against a real old release.
-"""
+"""Tests how nodes learn which optional cluster bus features the others support."""
 
 from __future__ import annotations
 
@@ -10,10 +7,8 @@ from collections import Counter
 import pytest
 
 from starling.cluster.core.membership.capabilities import BATCH, BATCH_PERIOD_MS
-from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
-from tests.cluster.core.membership.old_release import restart_as_41037ec
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from tests.cluster.core.recorded import formed, loaded
 from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent
 
@@ -34,23 +29,6 @@ def all_known(cluster):
 
 def queries(cluster):
     return [each for each in cluster.sent if isinstance(each[3], bus.Rumors) and not each[3].rumors]
-
-
-@pytest.mark.parametrize(
-    ("capabilities", "supports", "lacks"),
-    [
-        (None, False, False),
-        (NO_CAPABILITIES, False, True),
-        (Capability.EXTENSIBLE, False, True),
-        (Capability(ALL_CAPABILITIES | 1 << 63), True, False),
-    ],
-)
-def test_an_unknown_capability_is_neither_supported_nor_lacking(capabilities, supports, lacks):
-    peer = Peer(node_id(1), "", 0, 0, capabilities=capabilities)
-    assert (peer.supports(Capability.SLOT_FAILOVER), peer.lacks(Capability.SLOT_FAILOVER)) == (
-        supports,
-        lacks,
-    )
 
 
 @pytest.mark.parametrize(("loss", "limit_ms"), [(0, 20), (0.2, 2000)])
@@ -86,28 +64,11 @@ def test_queries_after_a_restart_are_paced_and_start_with_the_own_shard():
     assert len(queries(cluster)) <= 3 * 199
 
 
-@pytest.mark.parametrize(("restores_backup", "limit_ms"), [(False, 50), (True, 3000)])
-def test_a_downgrade_and_an_upgrade_are_noticed(restores_backup, limit_ms):
-    cluster = formed(3, 1)
-    backup = cluster.nodes["n4"].disk
-    cluster.restart("n4")
-    cluster.run(1000)
-    if restores_backup:
-        cluster.nodes["n4"].disk = backup
-    restart_as_41037ec(cluster, "n4")
-    cluster.until(lambda: seen(cluster, "n4") == {NO_CAPABILITIES}, limit_ms)
-    cluster.run(1000)
-    cluster.sent.clear()
-    cluster.run(3000)
-    assert not queries(cluster)
-    cluster.restart("n4")
-    cluster.until(lambda: all_known(cluster), 20)
-
-
 def test_a_restart_with_other_capabilities_is_noticed():
     cluster = formed(3, 1)
-    cluster.restart("n4").core.me.capabilities = Capability.EXTENSIBLE
-    cluster.until(lambda: seen(cluster, "n4") == {Capability.EXTENSIBLE}, 20)
+    later = cluster.restart("n4").core.me.capabilities = ALL_CAPABILITIES | 1 << 63
+    cluster.until(lambda: seen(cluster, "n4") == {later}, 20)
+    assert not cluster.core("n1").queries.refused_addresses()
 
 
 def test_capabilities_stay_known_while_a_node_raises_its_incarnation():
@@ -141,15 +102,3 @@ def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged
     assert answer.message.acks[0] == bus.RumorAck(True, 0)
     deliver(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
     assert len(core.members.others) == 3
-
-
-def test_a_member_that_is_down_keeps_its_data_features_across_our_restart():
-    cluster = formed(3, 1)
-    cluster.restart("n4").core.me.capabilities &= ~Capability.JSON
-    cluster.run(3000)
-    cluster.split({"n4", "n6"})
-    members = cluster.restart("n5").core.members
-    assert members.lacking == {cluster.id("n4"): Capability.JSON}
-    cluster.heal()
-    cluster.restart("n4")
-    cluster.until(lambda: not members.lacking, 3000)

@@ -16,7 +16,6 @@ from starling.cluster.core.pubsub import publishing
 from starling.cluster.core.pubsub.inbox import HELD_BYTES_MIN
 from starling.cluster.core.pubsub.outbox import PUBLICATION_OVERHEAD_BYTES, memory_bytes
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import NO_CAPABILITIES
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
 from tests.cluster.core.recorded import RecordedCluster
 from tests.cluster.core.single_core import add_member, deliver, execute, make_core, node_id, sent, tick
@@ -378,17 +377,18 @@ def test_messages_for_a_failed_node_are_counted_and_do_not_delay_it_after_its_re
     assert (pubsub.delivered["n2"], core.stats.publish_dropped) == ([b"0", b"4"], 3)
 
 
-def test_a_node_of_41037ec_is_sent_only_what_it_can_parse():
+def test_a_member_whose_capabilities_are_unknown_gets_acknowledged_batches():
     core = make_core(members=1)
-    core.peers[node_id(1)].capabilities = NO_CAPABILITIES
+    core.peers[node_id(1)].capabilities = None
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    for sharded in (False, True):
-        for text in (b"small", bytes(FRAME_BYTES_MAX)):
-            core.execute(core.now_ms, Publish(b"news", text, sharded))
-    plain, shard = (send.message for send in sent(core.take_effects(), bus.Published | bus.ShardPublished))
-    assert (type(plain), plain.floor, plain.parts) == (bus.Published, 0, 0)
-    assert type(shard) is bus.ShardPublished
-    assert core.stats.publish_dropped == 2
+    core.execute(core.now_ms, Publish(b"news", b"text", True))
+    (send,) = sent(core.take_effects(), bus.Published | bus.ShardPublished)
+    assert type(send.message) is bus.ShardBatch
+
+
+def test_the_single_spublish_that_release_1_4_sends_before_it_knows_us_is_delivered():
+    effects = deliver(make_core(members=1), 1, bus.ShardPublished(node_id(1), 0, b"news", b"text"))
+    assert Deliver(b"news", b"text", sharded=True) in effects
 
 
 @pytest.mark.parametrize(("text", "measured_bytes"), [(b"1", 104), (b"hello world", 152)])

@@ -11,7 +11,6 @@ from starling.cluster.core.data.shared_content import SIZE_MAX, TOO_LARGE
 from starling.cluster.core.identity.check import GATHER_MS
 from starling.protocol.gossip.autopilot_messages import Poll, TermRequest
 from starling.protocol.gossip.autopilot_state import NO_STAMP
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.shared_messages import SHARED_LAYOUTS, Chunk, EditOutcome, EditReply
 from starling.tools.sim.nodes.disk import SimDisk
@@ -207,17 +206,6 @@ def test_the_state_survives_records_from_which_an_earlier_release_has_dropped_it
         saved.record = replace(saved.record, shared=NO_STAMP)
     assert cluster.put(b"b", b"1").version == 2
     cluster.until_all_have(b"a", b"1")
-
-
-def test_members_of_an_earlier_release_block_changes_but_not_a_start(cluster):
-    *older, member = cluster.roles()
-    for host in older:
-        core(host).me.capabilities &= ~Capability.SHARED_STATE
-    member.crash()
-    cluster.start(member)
-    cluster.until(lambda: is_current(member), 100)
-    with pytest.raises(CommandRefused, match=r"NOSHARE .* runs a release without"):
-        cluster.submit(member, b"a", b"2")
 
 
 def test_the_state_outlasts_a_reset_but_does_not_enter_another_cluster(cluster):

@@ -49,9 +49,6 @@ class _Peer:
     def failed(self):
         return self._world.now_ms() > self.seen_ms + _NODE_TIMEOUT_MS
 
-    def lacks(self, capability):
-        return not self.capabilities & capability
-
 
 class _Core:
     """What the shared state's code reads of a Core. It also serves as its own `members`."""

@@ -5,7 +5,6 @@ from hashlib import sha256
 import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
-from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from tests.cluster.node.simulated import config_set, crash_all, formed_cluster, logged, restart, start_all
 from tests.support.managed import SEEDS, blank_nodes, core_of, id_of, stable_cluster, wait_stable
@@ -126,18 +125,6 @@ def test_founding_waits_for_a_seed_that_lacks_the_password(choose):
     assert all("password" in why_not_ready(host.node.server) for host in (seed, min(others, key=id_of)))
     restart(seed, **login("pw"))
     wait_stable(cluster)
-
-
-def test_the_check_begins_when_no_live_member_is_older():
-    cluster = unsharded(**login("pw"))
-    old, *others = cluster.hosts
-    for host in others:
-        core_of(host).peers[id_of(old)].capabilities &= ~Capability.PASSWORD_CHECK
-    seeds = f"{others[0].host}:{PORT}"
-    assert joined(cluster, add(cluster, cluster_seeds=seeds)) == [True]
-    restart(old)
-    joined(cluster)
-    assert joined(cluster, add(cluster, cluster_seeds=seeds)) == [False]
 
 
 def test_the_cluster_secret_is_enough():

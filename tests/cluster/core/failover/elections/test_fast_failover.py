@@ -3,7 +3,6 @@
 import pytest
 
 from starling.cluster.core.state.promises import Promises
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.core.failover.elections.fast_failover import (
     TIMEOUT_MS,
@@ -132,13 +131,7 @@ def restarted_replica(shard):
     shard.restart(shard.replica)
 
 
-def older_voter(shard):
-    shard.replica.node.core.peers[shard.hosts[1].node.core.me.node_id].capabilities = (
-        ALL_CAPABILITIES & ~Capability.FAST_FAILOVER
-    )
-
-
-@pytest.mark.parametrize("obstacle", [no_replica, no_failover, restarted_replica, older_voter])
+@pytest.mark.parametrize("obstacle", [no_replica, no_failover, restarted_replica])
 def test_a_primary_that_cannot_be_replaced_at_once_restarts_without_stopping_the_other_shards(obstacle):
     shard = fast(**AOF)
     obstacle(shard)

@@ -8,7 +8,6 @@ import pytest
 
 from starling.cluster.core.core import Settings
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
 from tests.cluster.core.recorded import loaded
@@ -72,19 +71,6 @@ def test_an_isolated_primary_stops_serving_before_it_is_replaced() -> None:
         cluster.split({"n1"}, set(cluster.nodes) - {"n1"})
         replaced_after_ms(cluster)
         assert not cluster.core("n1").is_ok, seed
-
-
-def test_a_primary_of_an_earlier_release_gets_longer_to_stop_serving() -> None:
-    def total_ms(lacking: Capability) -> int:
-        total = 0
-        for seed in range(3):
-            cluster = started(seed, 6, 3)
-            cluster.stop("n1")
-            cluster.core("n4").peers[cluster.id("n1")].capabilities &= ~lacking
-            total += replaced_after_ms(cluster)
-        return total
-
-    assert total_ms(Capability.ID_CHECK) > total_ms(Capability(0))
 
 
 def test_a_replica_probes_its_primary_in_every_period() -> None:

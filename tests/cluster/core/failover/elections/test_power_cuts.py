@@ -164,7 +164,7 @@ def damage(host, kind, old):
         files[last] = files[last][: files[last].rindex(b"*3")]
     elif kind == "no ack log":
         del files["nodes.conf.acked"]
-    elif kind == "older release":
+    elif kind == "no proof":
         files["nodes.conf"] = re.sub(rb" savedData \S+", b"", files["nodes.conf"])
     else:
         for name in aof_of(host):
@@ -181,9 +181,7 @@ def kill_and_damage(shard, kind, *hosts):
         damage(host, kind, old)
 
 
-@pytest.mark.parametrize(
-    "kind", ["truncated", "repaired", "deleted", "restored", "no ack log", "older release"]
-)
+@pytest.mark.parametrize("kind", ["truncated", "repaired", "deleted", "restored", "no ack log", "no proof"])
 def test_damaged_files_prove_nothing_even_after_another_restart(kind):
     shard = Unsharded(**DURABLE)
     kill_and_damage(shard, kind, *shard.replicas)

@@ -155,7 +155,6 @@ def test_no_data_is_lost_if_all_nodes_restart_at_once(acks, loser):
 
 
 def test_the_newer_snapshot_wins_when_snapshots_become_the_first_aof():
-    """The compose file of release 1.1 upgraded a volume without an AOF in this way."""
     shard = Shard()
     for host in (shard.primary, shard.replica):
         shard.write()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.resp.types import ErrorReply
@@ -232,20 +231,6 @@ def test_a_takeover_keeps_a_list_that_has_its_majority():
     assert cluster.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     wait_for_voters(cluster, cluster.hosts[1:4])
     assert cluster.replica.node.core.voters.sharded_list.agreed.version == version + 1
-
-
-def test_there_is_no_list_while_a_member_runs_an_older_release():
-    cluster = cluster_of()
-    cluster.changed["cluster-write-acks"] = "0"  # Like an older release, it then proposes no list.
-    old = cluster.add_host()
-    old.node.core.me.capabilities &= ~Capability.AGREED_VOTERS
-    old.call("CLUSTER", "MEET", cluster.primary.host, str(PORT))
-    wait_for_voters(cluster, [])
-    cluster.run(3000)
-    assert not any(host.node.core.voters.stated_version for host in cluster.hosts)
-    cluster.write()
-    cluster.restart(old)
-    wait_for_voters(cluster, cluster.hosts[:3])
 
 
 def test_a_cluster_has_a_list_only_once_it_uses_write_acks():

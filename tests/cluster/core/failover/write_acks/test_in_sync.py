@@ -12,7 +12,7 @@ from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Send
 from starling.cluster.core.nodes_format import saved_text
-from starling.cluster.core.server_reports import DataLoaded, ReplicaReported
+from starling.cluster.core.server_reports import DataLoaded
 from starling.protocol.data_state import DataEvent, DataState
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
@@ -217,22 +217,6 @@ def restarted(**settings: Any) -> Core:
     core = make_core(core.now_ms + 50, saved_text(core.state), write_acks=1, **settings)
     core.execute(core.now_ms, DataLoaded(DataReport(Position(), Content.NOTHING)))
     return core
-
-
-def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
-    core = restarted()
-    assert core.local_copy.is_comparing_data
-    estimate = DataReport(Position("a" * 40, 10), Content.KEYS, DataState.BEHIND)
-    core.execute(core.now_ms + 1, ReplicaReported(R2, estimate, is_estimate=True))
-    core.execute(core.now_ms + 2000, ReplicaReported(R2, estimate, is_estimate=True))
-    request, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
-    assert _goes_to(request, 2)
-    deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
-    core.tick(core.now_ms + 1000)
-    assert core.local_copy.is_comparing_data
-    deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
-    core.tick(core.now_ms + 1000)
-    assert not core.local_copy.is_comparing_data
 
 
 def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:

@@ -13,7 +13,6 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.records_text import from_text, to_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import SyncRecord
 from tests.cluster.core.failover.elections.cores import (
     SLOTS,
@@ -151,12 +150,12 @@ def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
 
 
 def cluster_in_a_re_election() -> RecordedCluster:
-    """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election. As beside
-    an older release, they have no list of voters.
+    """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election. They have no
+    list of voters yet.
     """
     cluster = formed(3, 1)
     for node in cluster.nodes.values():
-        node.core.peers[cluster.id("n6")].capabilities &= ~Capability.AGREED_VOTERS
+        node.core._components.agreement._must_propose = lambda: False
         node.core.settings.write_acks = 1
     cluster.kill("n1")
     cluster.core("n3")._components.reelection.start_soon()

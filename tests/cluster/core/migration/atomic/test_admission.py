@@ -8,12 +8,10 @@ import pytest
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_commands import StartExport, StartImport
-from starling.cluster.core.effects import MigrationEnded
-from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.gossip.messages import Update
 from starling.tools.sim.cores.cluster import CoreCluster
 from tests.cluster.core.migration.keys.cores import source
-from tests.cluster.core.single_core import node_id, tick
+from tests.cluster.core.single_core import node_id
 
 ID = node_id(99)
 
@@ -43,31 +41,11 @@ def test_slots_cannot_move_to_their_owner() -> None:
         core.queries.check_migration(0b10, core.me.node_id, core.me.node_id)
 
 
-@pytest.mark.parametrize("capabilities", [NO_CAPABILITIES, Capability.EXTENSIBLE | Capability.SLOT_FAILOVER])
-@pytest.mark.parametrize("number", [1, 2])
-def test_a_member_of_an_older_release_prevents_it(number: int, capabilities: Capability) -> None:
-    core = source()
-    core.peers[node_id(number)].capabilities = capabilities
-    with pytest.raises(CommandRefused, match=f"ERR .* not supported by node {node_id(number)}"):
-        core.execute(core.now_ms, StartExport(ID, 0b10, node_id(1)))
-
-
-def test_it_waits_for_unknown_capabilities() -> None:
+def test_it_does_not_wait_for_unknown_capabilities() -> None:
     core = source()
     core.peers[node_id(2)].capabilities = None
-    with pytest.raises(CommandRefused, match=r"TRYAGAIN .* capabilities"):
-        core.execute(core.now_ms, StartExport(ID, 0b10, node_id(1)))
-
-
-def test_a_replica_of_an_older_release_that_joins_later_ends_it() -> None:
-    core = source()
-    core.execute(core.now_ms, StartImport(ID, 1 << 10, node_id(1)))
-    replica = core.peers[node_id(2)]
-    core.members.set_primary(replica, core.me.node_id)
-    replica.capabilities = NO_CAPABILITIES
-    (ended,) = [effect for effect in tick(core) if isinstance(effect, MigrationEnded)]
-    assert "does not support" in ended.error
-    assert core.queries.slots_to_trim(core.slot_map.migrations[ID]) == 1 << 10
+    core.execute(core.now_ms, StartExport(ID, 0b10, node_id(1)))
+    assert ID in core.slot_map.migrations
 
 
 def test_it_waits_for_the_claim_of_a_promoted_source() -> None:
