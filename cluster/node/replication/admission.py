@@ -20,7 +20,7 @@ from starling.protocol.psync import COMPARING_DATA, DATA_FEATURES
 from starling.protocol.rdb import versions
 
 
-def unsupported_release(host: ReplicaHost, replica: Replica) -> bytes:
+def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> bytes:
     """Returns an error if the replica is a Starling node that could not load all our data, or else b"".
 
     It would drop its own data before it noticed. Redis, Valkey and tools report no features, and are synced.
@@ -28,6 +28,8 @@ def unsupported_release(host: ReplicaHost, replica: Replica) -> bytes:
     is_starling = replica.node_id or replica.rdb_version == versions.STARLING
     if not (is_starling and is_server(replica) and DATA_FEATURES & ~replica.features):
         return b""
+    if not wrong_primary(host.server.core, replica):
+        older_data(host, replica, psync_id)  # A restarted primary must still learn who has the newest data.
     reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE}"
     host.clients.log_throttled("warning", reason)
     return b"NOMASTERLINK " + reason.encode()

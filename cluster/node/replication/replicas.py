@@ -376,8 +376,9 @@ class ReplicaLinks:
             return self._attach_rdb_channel(channel)
         if channel.replica.archive_id:
             return self._attach_archiver(channel, argv)
+        history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
         # This must precede a promotion, because a refused primary resumes its role.
-        if refusal := unsupported_release(self._host, channel.replica):
+        if refusal := unsupported_release(self._host, channel.replica, history):
             return ErrorReply(refusal)
         if kind == "PSYNC" and len(argv) > 3 and argv[3].lower() == b"failover":
             refusal = self._take_role(session, argv[1])
@@ -386,7 +387,6 @@ class ReplicaLinks:
         offset = _integer(argv[2]) if kind == "PSYNC" else -1
         if offset is None:
             return ErrorReply(NOT_AN_INTEGER.encode())
-        history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
         if refusal := self._sync_refusal(channel.replica, history):
             return ErrorReply(refusal)
         self._host.log("notice", f"Replica {channel.replica.address} asks for synchronization")

@@ -29,6 +29,7 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.core.state import parts
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
 from starling.protocol.position import UNCOUNTED, Content, DataReport, Position, Relation, is_better, relation
@@ -227,7 +228,7 @@ class Restart:
             return
         self._drop_expired_reports(loaded)
         better = self._better_replicas(loaded)
-        if self._must_wait(better):
+        if self._must_wait(better) or self._awaits_upgrade(better):
             return
         if not better:
             self._local_copy.end_comparing()
@@ -423,6 +424,21 @@ class Restart:
         if any(self._data(each).state.is_complete for each in better):
             return bool(missing) and waited_ms < RECONNECT_MS
         return any(waited_ms < self._report_timeout_ms(self._members.peers[each]) for each in missing)
+
+    def _awaits_upgrade(self, better: list[str]) -> bool:
+        """Returns whether a refused replica may have newer data. It cannot be asked to take over, and would
+        lose that data in the sync after its upgrade if we had served meanwhile.
+        """
+        for node_id in sorted(self._replica_ids().difference(self._reports).union(better)):
+            if (peer := self._members.peers[node_id]).is_refused:
+                self.needs_operator = True
+                self._log(
+                    "warning",
+                    f"Not serving, because the replica at {peer.client_address} may have newer data, and "
+                    f"{UNSUPPORTED_RELEASE} CLUSTER FAILOVER TAKEOVER here gives that data up.",
+                )
+                return True
+        return False
 
     def _report_timeout_ms(self, replica: Peer) -> int:
         """Returns how long after its restart this primary waits for a replica to reconnect and report its
