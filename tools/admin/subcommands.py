@@ -430,7 +430,7 @@ def hot(
     if as_json:
         print_data(json_text(report))
     else:
-        print_report(report, has_slots=not cluster.members[0].is_standalone)
+        print_report(report, has_slots=not cluster.is_standalone)
 
 
 @app.command()

@@ -118,7 +118,7 @@ class Maintenance:
                 if not each.is_primary and each.replication_id == stream.replication_id
             ]
             if (address := stream.address) is not None:
-                self._job = self._snapshots.begin(stream, Shard(address, frozenset(), replicas), number)
+                self._job = self._snapshots.begin(stream, Shard(address, replicas, frozenset()), number)
 
     def begin_cleaning(self, streams: Sequence[Stream], stored: int, *, is_failing: bool) -> None:
         """All segments below `stored` are in the archive. A storage that `is_failing` may be full."""

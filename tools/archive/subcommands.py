@@ -59,7 +59,7 @@ def run(
     from starling.tools.archive.archiver import Archiver
     from starling.tools.archive.survey import Survey
     from starling.tools.lib.nodes.layout import Nodes
-    from starling.tools.lib.settings.servers import member_address
+    from starling.tools.lib.nodes.standalone import member_address
     from starling.tools.lib.storage.locations import open_location
 
     keep_ms, interval_ms = _duration_ms("--keep", keep), _duration_ms("--interval", interval)

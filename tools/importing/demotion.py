@@ -12,7 +12,7 @@ from contextlib import suppress
 from starling.tools.importing.one_server import RULES, OneServer
 from starling.tools.importing.permissions import require_none_denied, source_denials
 from starling.tools.importing.sentinels import QUORUM_RAISE, Sentinels
-from starling.tools.importing.source import SourceUnavailableError, primary_of
+from starling.tools.importing.source import SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.lib.bulk.writing import functions
 from starling.tools.lib.client.connection import (
@@ -29,6 +29,7 @@ from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.replicas import primary_of
 from starling.tools.lib.nodes.saving import await_save
 from starling.tools.lib.settings.rewriting import rewrite_obstacle, save_config
 

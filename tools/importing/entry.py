@@ -18,7 +18,7 @@ from starling.tools.importing.write_limit import WriteLimit
 from starling.tools.lib.client.connection import Access, Address, Client, as_dict, info, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.identity import ReplicationIdentity
-from starling.tools.lib.settings.servers import member_address
+from starling.tools.lib.nodes.standalone import member_address
 
 
 @contextmanager

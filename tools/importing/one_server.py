@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 
 from starling.tools.importing.checks import BY_HAND
-from starling.tools.importing.source import Source, primary_of
+from starling.tools.importing.source import Source
 from starling.tools.lib.client.connection import Access, Address, info, show
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.replicas import listed_replicas
+from starling.tools.lib.nodes.replicas import listed_replicas, primary_of
 from starling.tools.lib.nodes.slots import ALL_SLOTS
+from starling.tools.lib.nodes.standalone import find_servers
 
 RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "
@@ -27,6 +27,7 @@ class OneServer(Source):
         super().__init__(address, access)
         self.primaries, self.client = {ALL_SLOTS: address}, self.clients[address]
         self.is_starling = "starling_version" in self.info("server")
+        self.node_ids = dict.fromkeys(find_servers(self.clients.__getitem__, [address]), "")
         self.closed_run_id = ""
         """The run id of the process that this run has closed."""
         self._is_target = is_target
@@ -67,5 +68,4 @@ class OneServer(Source):
         if fields["role"] != "master":
             raise AdminError(f"the source is a replica; import its primary, {show(primary_of(fields))}")
         super()._check_role(address, fields)
-        with suppress(AdminError):
-            self.node_ids |= dict.fromkeys(listed_replicas(self.client), "")
+        self.node_ids |= dict.fromkeys(listed_replicas(fields), "")

@@ -44,10 +44,6 @@ def blamed(acl_rules: str) -> Iterator[None]:
         raise kind(str(error).rstrip(".") + advice) from error
 
 
-def primary_of(fields: dict[str, str]) -> Address:
-    return fields.get("master_host", ""), int(fields.get("master_port", 0))
-
-
 class Source:
     """`primaries` maps each shard's slots to its last known primary, and `node_ids` has the nodes by address.
 

@@ -6,12 +6,13 @@ from contextlib import suppress
 from threading import Event, Lock, Thread
 
 from starling.tools.importing.routing import ReshardError
-from starling.tools.importing.source import Source, SourceUnavailableError, primary_of
+from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.lib.bulk.reading.feed import Feed
 from starling.tools.lib.client.connection import Access, Address, UnreachableError, info, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.nodes.replicas import primary_of
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.nodes.topology import known_ids
 
@@ -94,25 +95,22 @@ class SourceShards(Source):
             raise UnreachableError(layout.describe_uncovered())
 
     def _read_servers(self) -> None:
-        known = [*self.node_ids]
-        primaries: dict[str, Address] = {}
-        for address in known:  # The list grows, so that the replicas of replicas are found too.
-            with suppress(UnreachableError):
-                fields = info(self._nodes.client(address), "server", "replication")
-                related = self._nodes.replicas(address)
-                if fields["role"] == "master":
-                    primaries.setdefault(fields["run_id"], address)
-                elif not self.primaries and not primaries:
-                    raise AdminError(
-                        f"the source is a replica; import its primary, {show(primary_of(fields))}"
-                    )
-                known += [each for each in related if each not in known]
-        self.node_ids = dict.fromkeys(known, "")
+        found = self._nodes.servers(self.node_ids)
+        primaries: list[Address] = []
+        for address, answer in found.items():
+            if isinstance(answer, AdminError):
+                if not isinstance(answer, UnreachableError):
+                    raise answer
+            elif answer["role"] == "master":
+                primaries.append(address)
+            elif not self.primaries and not primaries:
+                raise AdminError(f"the source is a replica; import its primary, {show(primary_of(answer))}")
+        self.node_ids = dict.fromkeys(found, "")
         if len(primaries) != 1:
             raise UnreachableError(
-                f"{len(primaries)} of the servers {', '.join(map(show, known))} answer as a primary"
+                f"{len(primaries)} of the servers {', '.join(map(show, found))} answer as a primary"
             )
-        self.primaries = {ALL_SLOTS: primaries.popitem()[1]}
+        self.primaries = {ALL_SLOTS: primaries[0]}
 
     def require_same_primaries(
         self, expected: dict[frozenset[int], Address], addresses: list[Address]

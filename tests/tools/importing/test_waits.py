@@ -162,10 +162,12 @@ def test_a_server_that_returns_empty_does_not_replace_the_copy(old, new, run, af
     assert new.run("GET a") == b"1"
 
 
-@pytest.mark.parametrize("is_demoted", [True, False])
-def test_a_server_that_was_replaced_is_not_switched(is_demoted, old, new, run, after_copy, launch):
-    successor = launch(REDIS_7_0, config="")
-    successor.replicate(old)
+@pytest.mark.parametrize(("is_demoted", "depth"), [(True, 1), (False, 1), (False, 2)])
+def test_a_server_that_was_replaced_is_not_switched(is_demoted, depth, old, new, run, after_copy, launch):
+    successor = old
+    for _ in range(depth):
+        above, successor = successor, launch(REDIS_7_0, "--repl-diskless-sync-delay", "0", config="")
+        successor.replicate(above)
 
     def fail_over():
         successor.run("REPLICAOF NO ONE")

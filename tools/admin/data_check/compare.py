@@ -16,9 +16,9 @@ from starling.protocol.data_check import (
     parse_listing,
 )
 from starling.tools.admin.data_check.digests import DigestRound, Problem
-from starling.tools.admin.data_check.shards import Shard
 from starling.tools.lib.client.connection import Access, Address, show
 from starling.tools.lib.console.units import counted
+from starling.tools.lib.nodes.layout import Shard
 
 NAMED_KEYS_MAX = 100
 

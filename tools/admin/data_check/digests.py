@@ -9,12 +9,12 @@ from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 from starling.protocol.data_check import DONE, OPTION, WAITING
-from starling.tools.admin.data_check.shards import Shard
 from starling.tools.lib.client.connection import Access, Address, Arg, Clients, ServerError, info, show
 from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.console.output import out
 from starling.tools.lib.console.progress import KeyProgress
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import Shard
 
 _POLL_S = 0.05
 _TEMPORARY_CODES = ("TRYAGAIN", "LOADING", "BUSY")

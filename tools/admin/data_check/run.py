@@ -9,10 +9,11 @@ from contextlib import closing
 from starling.tools.admin.data_check.compare import Comparison, compare
 from starling.tools.admin.data_check.digests import DigestRound
 from starling.tools.admin.data_check.repair import resync, rewrite_aof
-from starling.tools.admin.data_check.shards import Shard, connect, find_shards
+from starling.tools.admin.data_check.shards import connect, find_shards
 from starling.tools.lib.client.connection import Access, Address, Clients, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.layout import Shard
 from starling.tools.lib.nodes.topology import Cluster
 
 _RETRY_S = 0.5
@@ -56,12 +57,13 @@ class _Run:
             time.sleep(_RETRY_S)
             self._cluster.close()  # The nodes may have closed idle connections.
             try:
-                self._cluster.reload()
+                if not self._cluster.is_standalone:
+                    self._cluster.reload()
                 shards = find_shards(self._cluster)
             except AdminError:
                 continue
             # A plain primary stops listing a replica whose link is down.
-            if self._cluster.members[0].is_standalone and shards[0].primary == self._shards[0].primary:
+            if self._cluster.is_standalone and shards[0].primary == self._shards[0].primary:
                 continue
             self._shards = shards
         for result in postponed:
@@ -94,7 +96,7 @@ class _Run:
                 say(f"[{'ERR' if has_data else 'WARNING'}] Not compared: {cluster.lost[member.id]}")
                 is_ok &= not has_data
         for shard in self._shards:
-            if not shard.replicas and cluster.members[0].is_standalone:  # Its replicas may all be down.
+            if not shard.replicas and cluster.is_standalone:  # Its replicas may all be down.
                 say(f"[ERR] No replica is connected to {show(shard.primary)}, so nothing was compared.")
                 is_ok = False
             elif not shard.replicas:

@@ -17,6 +17,7 @@ class Refusal(Enum):
 
     NO_CLUSTER_MODE = "cluster support disabled"
     UNKNOWN_COMMAND = "unknown command"
+    NO_CLUSTER = f"{NO_CLUSTER_MODE}|{UNKNOWN_COMMAND}"
     UNKNOWN_SUBCOMMAND = "(?i)unknown subcommand"
     UNKNOWN_NODE = "Unknown node"
     FAILOVER_ON_PRIMARY = "FAILOVER to a replica"

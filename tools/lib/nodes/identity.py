@@ -20,6 +20,7 @@ from starling.tools.lib.client.connection import (
     show,
 )
 from starling.tools.lib.client.refusals import Refusal
+from starling.tools.lib.nodes.replicas import primary_of
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Member, known_ids, parse_nodes
 
 _T = TypeVar("_T")
@@ -31,10 +32,6 @@ class WrongServerError(UnreachableError):
 
     def __init__(self, address: Address, kind: str) -> None:
         super().__init__(f"{show(address)} now has a different {kind} id")
-
-
-def lacks_cluster(error: ServerError) -> bool:
-    return Refusal.NO_CLUSTER_MODE.matches(error) or Refusal.UNKNOWN_COMMAND.matches(error)
 
 
 class ClusterIdentity:
@@ -69,7 +66,7 @@ class ReplicationIdentity:
         self._entry = entry.address
         self._addresses = {entry.address, *numeric(entry.address)}
         self._ids: set[str] = set()
-        fields = _fields(entry)
+        fields = server_fields(entry)
         self._entry_run_id, self._installation = fields.get("run_id"), _installation(entry, fields)
         self.learn(fields)
 
@@ -78,7 +75,8 @@ class ReplicationIdentity:
         self._ids.update(filter(None, map(fields.get, ("run_id", "master_replid"))))
 
     def check(self, client: Client) -> None:
-        fields = _seek(client, self._entry, _fields, lambda each: each.get("run_id") == self._entry_run_id)
+        run_id = self._entry_run_id
+        fields = _seek(client, self._entry, server_fields, lambda each: each.get("run_id") == run_id)
         is_entry = client.address == self._entry
         # A restart may keep no id. Only at the address that the operator gave is a likeness enough.
         if not self._is_related(fields) and not (
@@ -94,9 +92,8 @@ class ReplicationIdentity:
         if any(fields.get(name) in self._ids for name in ("run_id", "master_replid", "master_replid2")):
             return True
         # A replica gets the replication id only at the end of its first sync.
-        return fields.get("master_link_status") == "down" and not self._addresses.isdisjoint(
-            numeric((fields["master_host"], int(fields["master_port"])))
-        )
+        is_down = fields.get("master_link_status") == "down"
+        return is_down and not self._addresses.isdisjoint(numeric(primary_of(fields)))
 
 
 def _seek(
@@ -114,13 +111,13 @@ def _view(client: Client) -> list[Member]:
     try:
         return parse_nodes(client.text("CLUSTER", "NODES"), client.address)
     except ServerError as error:
-        if lacks_cluster(error):
+        if Refusal.NO_CLUSTER.matches(error):
             raise WrongServerError(client.address, "node") from error
         # Not a LoadingError, because this client cannot read the progress before it has passed the check.
         raise ServerError(client.address, error.reply) from error
 
 
-def _fields(client: Client) -> dict[str, str]:
+def server_fields(client: Client) -> dict[str, str]:
     """Before Redis 7.0, INFO takes only one section."""
     return info(client, "server") | info(client, "replication")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -18,19 +18,15 @@ from starling.tools.lib.client.connection import (
     config,
     info,
     numeric,
-    show,
 )
 from starling.tools.lib.client.refusals import hidden_cluster
-from starling.tools.lib.client.waiting import loaded_cluster_text, when_loaded
-from starling.tools.lib.nodes.identity import (
-    ClusterIdentity,
-    ReplicationIdentity,
-    WrongServerError,
-    lacks_cluster,
-)
+from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.identity import ClusterIdentity, ReplicationIdentity
 from starling.tools.lib.nodes.replicas import listed_replicas
 from starling.tools.lib.nodes.slots import ALL_SLOTS, SLOT_COUNT, show_ranges
-from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Member, parse_nodes
+from starling.tools.lib.nodes.standalone import find_servers
+from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Cluster, Member, view
 
 
 @dataclass
@@ -38,8 +34,8 @@ class Shard:
     """A primary with its slots and replicas. A standalone server is a shard with all slots and no id."""
 
     primary: Address
-    slots: frozenset[int]
     replicas: list[Address]
+    slots: frozenset[int] = ALL_SLOTS
     id: str = ""
     epoch: int = 0
     open_slots: frozenset[int] = frozenset()
@@ -83,14 +79,12 @@ class Nodes:
 
     def __init__(self, entry: Address, access: Access, report: Callable[[str], None]) -> None:
         self.entry = entry
-        self._scouts = Clients(access)
-        """Unchecked connections, which only find out who is where."""
-        self._seeds = [entry]
-        self._ids: set[str] = set()
+        self._unchecked = access
+        self._topology: _ClientTopology | None = None
         self.addresses: set[Address] = set()
         """The addresses of all members that a layout has listed, including failed ones."""
         self._report = report
-        self._wait_until_loaded(first := self._scouts[entry])
+        self._wait_until_loaded(first := Client(entry, access))
         fields = info(first, "cluster")
         self.is_cluster = fields.get("cluster_enabled") == "1"
         self.is_managed = "cluster_autopilot_enabled" in fields
@@ -103,8 +97,10 @@ class Nodes:
             access = replace(access, identify=self._replication.check)
         self.access = access
         self._clients = Clients(access)
-        if not self.is_cluster:
-            self._clients[entry], first.identify = self._scouts.pop(entry), access.identify
+        if self.is_cluster:
+            first.close()
+        else:
+            self._clients[entry], first.identify = first, access.identify
 
     def client(self, address: Address) -> Client:
         """Returns the cached connection to a node."""
@@ -112,27 +108,33 @@ class Nodes:
 
     def close(self) -> None:
         self._clients.close()
-        self._scouts.close()
+        if self._topology is not None:
+            self._topology.close()
 
-    def replicas(self, address: Address, state: str = "") -> list[Address]:
-        """Returns the replicas that a standalone server lists, and notes the id that they must have."""
-        found = listed_replicas(self.client(address), state)
-        if self._replication is not None:
-            self._replication.learn(info(self.client(address), "replication"))
-        return found
+    def servers(self, known: Iterable[Address]) -> dict[Address, dict[str, str] | AdminError]:
+        """Asks these standalone servers and all their replicas, as find_servers() does."""
+        return find_servers(self.client, known, self._replication)
 
     def layout(self) -> Layout:
-        """Reads the current layout. Raises UnreachableError if no known node answers."""
+        """Reads the current layout. Raises UnreachableError if no known node answers.
+
+        It asks only the primaries, so that a hung replica delays nothing, and thus lacks chained replicas.
+        """
         if not self.is_cluster:
             return Layout([self._standalone()])
-        members = self._members()
-        layout = Layout([], members=members)
-        for member in members:
-            if member.is_primary:
-                try:
-                    self._add_shard(layout, member, members)
-                except UnreachableError as error:
-                    layout.unreachable.append(str(error))
+        if self._topology is None:
+            self._topology = _ClientTopology(self.entry, self._unchecked, report=self._report)
+        else:
+            self._topology.reload()
+        topology = self._topology
+        layout = Layout([], [*topology.lost.values()], topology.seed_view)
+        self.identity.expect(layout.members)
+        self.addresses.update(member.address for member in layout.members)
+        healthy = [each for each in layout.members if not each.flags & {*UNUSABLE_FLAGS, "fail?"}]
+        for own in topology.primaries:
+            replicas = [each.address for each in healthy if each.primary_id == own.id]
+            open_slots = frozenset((*own.migrating, *own.importing))
+            layout.shards.append(Shard(own.address, replicas, own.slots, own.id, own.epoch, open_slots))
         return layout
 
     def _wait_until_loaded(self, client: Client) -> None:
@@ -143,44 +145,41 @@ class Nodes:
                 raise
 
     def _standalone(self) -> Shard:
-        self._wait_until_loaded(self.client(self.entry))
-        if hidden_cluster(self.client(self.entry)):
-            return Shard(self.entry, ALL_SLOTS, [])  # The replicas' standalone ports lead to the primary too.
-        return Shard(self.entry, ALL_SLOTS, self.replicas(self.entry, "online"))
+        self._wait_until_loaded(client := self.client(self.entry))
+        if hidden_cluster(client):
+            return Shard(self.entry, [])  # The replicas' standalone ports lead to the primary too.
+        fields = info(client, "replication")
+        if self._replication is not None:
+            self._replication.learn(fields)
+        return Shard(self.entry, listed_replicas(fields, "online"))
 
-    def _members(self) -> list[Member]:
-        """Returns the members as the first known node that answers lists them."""
-        failure = UnreachableError("no node of the cluster can be reached")
-        for seed in dict.fromkeys((*self._seeds, self.entry)):
-            try:
-                members = self._view(seed)
-                endpoints = self._endpoints(seed)
-            except UnreachableError as error:
-                failure = error
-                continue
-            # A node that was reset knows only itself, and would show all slots uncovered.
-            if self._ids and (members[0].id not in self._ids or len(members) == 1 < len(self._ids)):
-                continue
-            if self.identity.ids.get(seed) != members[0].id:
-                members[0].address = self._own_address(endpoints.get(members[0].id), members[0])
-            for member in members[1:]:
-                member.address = self._reachable(endpoints.get(member.id), member)
-            self.identity.expect(members)
-            self.addresses.update(member.address for member in members)
-            self._ids = {member.id for member in members}
-            self._seeds = [member.address for member in members if not member.flags & UNUSABLE_FLAGS]
-            return members
-        raise failure
 
-    def _view(self, address: Address) -> list[Member]:
-        try:
-            return parse_nodes(loaded_cluster_text(self._scouts[address], "NODES"), address)
-        except ServerError as error:
-            if self._ids and lacks_cluster(error):
-                raise WrongServerError(address, "node") from error
-            if error.code != "LOADING":
-                raise
-            raise UnreachableError(f"{show(address)} is loading its data") from error
+class _ClientTopology(Cluster):
+    """A Cluster at the addresses that clients use. Its connections only find out who is where."""
+
+    asks_replicas = False
+
+    def _load_from(self, first: list[Member]) -> None:
+        seed, endpoints = first[0], self._endpoints(first[0].address)
+        last = {each.id: each.address for each in self.members}
+        # The seed's address may be a load balancer's. It stays if it is the only way there, as a tunnel is.
+        own = endpoints.get(seed.id, seed.listed), seed.listed
+        if seed.address not in (last.get(seed.id), *own) and numeric(seed.address) != [seed.listed]:
+            seed.address = self._first_to_answer(seed, own) or seed.address
+        for member in first[1:]:
+            endpoint = endpoints.get(member.id, member.listed)
+            if endpoint != member.listed and not member.flags & UNUSABLE_FLAGS:
+                # A host inside the cluster's network may be unable to reach the endpoint.
+                both = sorted((endpoint, member.listed), key=lambda each: each != last.get(member.id))
+                member.address = self._first_to_answer(member, both) or endpoint
+        super()._load_from(first)
+
+    def _first_to_answer(self, member: Member, addresses: Iterable[Address]) -> Address | None:
+        for address in dict.fromkeys(addresses):
+            with suppress(UnreachableError, ServerError):
+                if all(address) and view(self.client(address))[0].id == member.id:
+                    return address
+        return None
 
     def _endpoints(self, seed: Address) -> dict[str, Address]:
         """Returns the address that clients are given for each node id. It may be a hostname, or an IP address
@@ -189,52 +188,10 @@ class Nodes:
         found = {}
         with suppress(ServerError):
             # CLUSTER SLOTS would omit new replicas and primaries without slots.
-            for shard in map(as_dict, self._scouts[seed].call("CLUSTER", "SHARDS")):
+            for shard in map(as_dict, self.client(seed).call("CLUSTER", "SHARDS")):
                 for node in map(as_dict, shard[b"nodes"]):
                     host, port = node.get(b"endpoint"), node.get(b"tls-port" if self.access.tls else b"port")
                     if port and host != b"?":
                         found[node[b"id"].decode()] = (host.decode() if host else seed[0], port)
         uses = Counter(found.values())  # An endpoint that several nodes share is a load balancer's.
         return {node_id: endpoint for node_id, endpoint in found.items() if uses[endpoint] == 1}
-
-    def _own_address(self, endpoint: Address | None, seed: Member) -> Address:
-        """Replaces the address at which a node was found, which may be a load balancer's, unless it is the
-        only way to the node, as a tunnel is.
-        """
-        if seed.address in (endpoint, seed.listed) or numeric(seed.address) == [seed.listed]:
-            return seed.address
-        for address in dict.fromkeys((endpoint or seed.listed, seed.listed)):
-            with suppress(UnreachableError, ServerError):
-                if all(address) and self._view(address)[0].id == seed.id:
-                    return address
-        return seed.address
-
-    def _reachable(self, endpoint: Address | None, member: Member) -> Address:
-        """Prefers a node's client endpoint, but falls back to its address in CLUSTER NODES, because a host
-        inside the cluster's network may be unable to reach the endpoint.
-        """
-        if endpoint is None or endpoint == member.address or member.flags & UNUSABLE_FLAGS:
-            return member.address
-        for address in sorted((endpoint, member.address), key=lambda each: each not in self._seeds):
-            with suppress(UnreachableError):
-                if self._view(address)[0].id == member.id:
-                    return address
-        return endpoint
-
-    def _add_shard(self, layout: Layout, member: Member, members: list[Member]) -> None:
-        if flags := member.flags & UNUSABLE_FLAGS:
-            name = member.id if "noaddr" in flags else show(member.address)
-            raise UnreachableError(f"{name} is marked {','.join(sorted(flags))}")
-        self._wait_until_loaded(self._scouts[member.address])
-        own = self._view(member.address)[0]
-        if own.id != member.id:
-            raise WrongServerError(member.address, "node")
-        if not own.is_primary:
-            raise UnreachableError(f"{show(member.address)} has become a replica")
-        replicas = [
-            each.address
-            for each in members
-            if each.primary_id == own.id and not each.flags & {*UNUSABLE_FLAGS, "fail?"}
-        ]
-        open_slots = frozenset((*own.migrating, *own.importing))
-        layout.shards.append(Shard(own.address, own.slots, replicas, own.id, own.epoch, open_slots))

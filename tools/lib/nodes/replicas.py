@@ -8,14 +8,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from starling.tools.lib.client.connection import Address, Client, ServerError
+from starling.tools.lib.client.connection import Address, Client, ServerError, info
 
 _LIMITS = ("cluster-write-acks", "min-replicas-to-write")
 
 
 def in_sync_replicas(primary: Client) -> list[int]:
     """Returns the ports of the replicas that the primary reports as online."""
-    return sorted(port for _, port in listed_replicas(primary, "online"))
+    return sorted(port for _, port in listed_replicas(info(primary, "replication"), "online"))
 
 
 def shortage(primary: Client, replicas: int) -> str:
@@ -62,8 +62,11 @@ def _describe_limits(limits: Mapping[str, int]) -> str:
     return " and ".join(f"{name} is {value}" for name, value in limits.items())
 
 
-def listed_replicas(primary: Client, state: str = "") -> list[Address]:
+def listed_replicas(fields: Mapping[str, str], state: str = "") -> list[Address]:
     """Returns the replicas that INFO lists, or only those in a `state` such as online."""
-    pattern = rf"^slave\d+:ip=([^,]+),port=([1-9]\d*),state={state}"
-    found = re.findall(pattern, primary.text("INFO", "replication"), re.MULTILINE)
-    return [(host, int(port)) for host, port in found]
+    matches = (re.match(rf"ip=([^,]+),port=([1-9]\d*),state={state}", text) for text in fields.values())
+    return [(match[1], int(match[2])) for match in matches if match]
+
+
+def primary_of(fields: Mapping[str, str]) -> Address:
+    return fields.get("master_host", ""), int(fields.get("master_port", 0))

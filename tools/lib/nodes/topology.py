@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from starling.tools.lib.client.connection import (
@@ -180,7 +181,7 @@ class Cluster:
     """The topology of a cluster, discovered from one seed node, `entry`.
 
     - `members` has each reachable node, as described by its own line of CLUSTER NODES.
-    - `views` has each reachable node's whole CLUSTER NODES reply.
+    - `views` has each reachable node's whole CLUSTER NODES reply, and `seed_view` that of the seed node.
     - `absent` has each unreachable node, as described by the seed node.
     - `lost` has the reason why each of those nodes could not be reached.
 
@@ -189,6 +190,8 @@ class Cluster:
 
     It waits for nodes that are loading their data, and the `report` callback receives their progress.
     """
+
+    asks_replicas = True
 
     def __init__(
         self,
@@ -203,6 +206,7 @@ class Cluster:
         self._report = report
         self._allows_errors = allows_errors
         self._allows_standalone = allows_standalone
+        self.members: list[Member] = []
         self.entry = entry
         self.access = access
         self._clients = Clients(access, timeout_s)
@@ -216,12 +220,13 @@ class Cluster:
         """Reads CLUSTER NODES from the seed node, `entry`, and from every node that it lists. Raises
         AdminError if the seed node is unreachable or not in cluster mode.
         """
+        entry = self.client(self.entry)
         try:
-            self._load_from(self._view(self.entry))
+            self._load_from(read_view(entry, self._report, allows_standalone=self._allows_standalone))
         except ServerError as error:
             if error.code != "BUSY" or not self._allows_errors:
                 raise
-            if not (text := read_busy(self.client(self.entry)).nodes):
+            if not (text := read_busy(entry).nodes):
                 raise AdminError(f"{show(self.entry)} is BUSY running a script; pass another node") from error
             self._load_from(parse_nodes(text, self.entry))
 
@@ -231,50 +236,52 @@ class Cluster:
 
         Raises UnreachableError if there is no such node.
         """
-        known = [*self.members, *self.absent.values()]
-        ids = {member.id for member in known}
-        for address in dict.fromkeys(member.address for member in known):
+        known = sorted((*self.members, *self.absent.values()), key=lambda each: "fail" in each.flags)
+        ids, reason = {member.id for member in known}, ""
+        for address in dict.fromkeys((*(each.address for each in known if all(each.address)), self.entry)):
             try:
-                first = self._view(address)
-            except (UnreachableError, ServerError, WaitTimeoutError):
+                # A replica that is loading its data must not delay those who need only the primaries.
+                first = self._view(address) if self.asks_replicas else view(self.client(address))
+            except (UnreachableError, ServerError, WaitTimeoutError) as error:
+                reason = f": {error}"
                 continue
             # A node that was reset or lost its files knows only itself, and would show all slots uncovered.
             if first[0].id in ids and (len(first) > 1 or len(ids) == 1):
-                self._load_from(first)
-                return
-        raise UnreachableError("no node of the cluster can be reached")
+                with suppress(UnreachableError):
+                    self._load_from(first)
+                    return
+        raise UnreachableError(f"no node of the cluster can be reached{reason}")
 
     def _load_from(self, first: list[Member]) -> None:
+        self.seed_view = first
         self.lost: dict[str, str] = {}
         self.absent: dict[str, Member] = {}
         self.views = {first[0].id: first}
         for member in first[1:]:
-            self._query(member)
+            if member.is_primary or self.asks_replicas:
+                self._query(member)
         self.members = [self.views.get(each.id, [each])[0] for each in first if each.id not in self.absent]
 
     def _query(self, member: Member) -> None:
         if member.flags & UNUSABLE_FLAGS:
-            self._mark_absent(member, member.condition)
-            return
-        try:
-            members = self._view(member.address)
-        except (UnreachableError, WaitTimeoutError) as error:
-            self._mark_absent(member, str(error))
-        except ServerError:
-            if not self._allows_errors:
-                raise
+            reason = member.condition
         else:
-            if members[0].id == member.id:
-                self.views[member.id] = members
-            else:
-                self._mark_absent(member, f"{show(member.address)} now has a different node id")
-
-    def _mark_absent(self, member: Member, reason: str) -> None:
-        self.lost[member.id] = reason
-        self.absent[member.id] = member
+            reason = f"{show(member.address)} now has a different node id"
+            try:
+                if (members := self._view(member.address))[0].id == member.id:
+                    self.views[member.id] = members
+                    return
+            except (UnreachableError, WaitTimeoutError) as error:
+                reason = str(error)
+            except ServerError as error:
+                if not Refusal.NO_CLUSTER.matches(error):
+                    if self._allows_errors:
+                        return
+                    raise
+        self.lost[member.id], self.absent[member.id] = reason, member
 
     def _view(self, address: Address) -> list[Member]:
-        return read_view(self.client(address), self._report, allows_standalone=self._allows_standalone)
+        return when_loaded(lambda: view(self.client(address)), self._report)
 
     def client(self, of: Address | Member) -> Client:
         """Returns the cached connection to a node."""
@@ -283,6 +290,10 @@ class Cluster:
     def close(self) -> None:
         """Closes the cached connections to all nodes."""
         self._clients.close()
+
+    @property
+    def is_standalone(self) -> bool:
+        return self.members[0].is_standalone
 
     @property
     def primaries(self) -> list[Member]:

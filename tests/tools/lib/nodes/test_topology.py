@@ -99,3 +99,16 @@ def test_a_cache_keeps_whether_a_ping_is_pending():
         True,
         False,
     ]
+
+
+def test_a_server_without_cluster_mode_at_a_members_address_counts_as_lost(fake) -> None:
+    fake.fail_once[(3, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
+    assert fake.cluster(1).lost == {fake.nodes[3].id: "127.0.0.1:3 now has a different node id"}
+
+
+def test_a_failed_reload_gives_the_reason(fake) -> None:
+    cluster = fake.cluster(1)
+    for node in fake.nodes.values():
+        node.is_down = True
+    with pytest.raises(AdminError, match=r"no node of the cluster can be reached: .*Connection refused"):
+        cluster.reload()

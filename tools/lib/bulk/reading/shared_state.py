@@ -12,7 +12,7 @@ from starling.tools.lib.client.refusals import Refusal, ignoring
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Layout, Nodes
 from starling.tools.lib.nodes.retry import is_transient
-from starling.tools.lib.settings.servers import member_address
+from starling.tools.lib.nodes.standalone import member_address
 from starling.tools.lib.settings.state import (
     DIRECTIVE,
     KINDS,
