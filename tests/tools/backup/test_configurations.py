@@ -6,13 +6,13 @@ from contextlib import ExitStack, closing, contextmanager
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.backup import subcommands
 from starling.tools.importing.copying import Copy
 from starling.tools.lib.client.connection import Access, Client, UnreachableError, info
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.migration import rehearsal
 from starling.tools.lib.nodes import retry
 from starling.tools.lib.nodes.topology import view
+from starling.tools.restore import subcommands
 from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at
