@@ -98,6 +98,7 @@ hidden byte name[ALL];  /* Trails show these numbers, because sorting moves the 
 
 inline close_round(round) {
     for (i : 0 .. NODES - 1) { node[i].answers = node[i].answers & ~ANSWERS(round) }
+    skip  /* Spin rejects a d_step that ends with a loop. */
 }
 
 /* Sets `ok` if this answer completes a majority. The collector may have any list, however stale. */
