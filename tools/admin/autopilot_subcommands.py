@@ -38,7 +38,6 @@ Timeout = Annotated[
         metavar="SECONDS",
         help="Exit with code 1 after this long. Until then, also wait for a node that has not started. By "
         "default, a wait lasts as long as the cluster answers.",
-        show_default=False,
     ),
 ]
 AsJson = Annotated[
@@ -150,7 +149,6 @@ def status(
             metavar="NODE",
             help="Say only whether a clean stop of this node (HOST:PORT or id), even for good, would lose no "
             "data and leave every slot writable. If not, exit with code 3. With --wait, wait for a yes.",
-            show_default=False,
         ),
     ] = None,
     timeout: Timeout = None,
@@ -192,16 +190,12 @@ def scale(
     where: EntryNode,
     shards: Annotated[
         int | None,
-        typer.Option(help="Number of shards, at least 3. An unsharded cluster keeps 1.", show_default=False),
+        typer.Option(help="Number of shards, at least 3. An unsharded cluster keeps 1."),
     ] = None,
-    replicas: Annotated[
-        int | None, typer.Option(help="Number of replicas per shard.", show_default=False)
-    ] = None,
+    replicas: Annotated[int | None, typer.Option(help="Number of replicas per shard.")] = None,
     nodes: Annotated[
         int | None,
-        typer.Option(
-            help="Drain the nodes whose cluster-ordinal is this or higher. 0 drains none.", show_default=False
-        ),
+        typer.Option(help="Drain the nodes whose cluster-ordinal is this or higher. 0 drains none."),
     ] = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the cluster has the new shape.")] = False,
     wait_drained: Annotated[
@@ -268,11 +262,7 @@ def drain(
     where: EntryNode,
     node: Annotated[
         str,
-        typer.Argument(
-            metavar="NODE",
-            help="The node, as a node id, HOST:PORT or announced hostname.",
-            show_default=False,
-        ),
+        typer.Argument(metavar="NODE", help="The node, as a node id, HOST:PORT or announced hostname."),
     ],
     undo: Annotated[bool, typer.Option("--undo", help="Let the cluster use the node again.")] = False,
     no_wait: Annotated[bool, typer.Option("--no-wait", help="Do not wait until the node is empty.")] = False,

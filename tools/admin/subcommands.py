@@ -78,7 +78,6 @@ SlotsAtOnce = Annotated[
     typer.Option(
         min=1,
         help="How many slots move together. By default, up to 512 MB atomically or 32 slots key by key.",
-        show_default=False,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the plan and change nothing.")]
@@ -211,9 +210,7 @@ def events(
 def create(
     nodes: Annotated[
         list[str],
-        typer.Argument(
-            metavar="HOST:PORT...", help="The empty nodes to form the cluster from.", show_default=False
-        ),
+        typer.Argument(metavar="HOST:PORT...", help="The empty nodes to form the cluster from."),
     ],
     replicas: Annotated[int, typer.Option(min=0, help="Number of replicas per primary.")] = 0,
     secret: Annotated[
@@ -482,9 +479,7 @@ def fix(
 @app.command("add-node")
 @with_access
 def add_node(
-    node: Annotated[
-        str, typer.Argument(metavar="NEW-HOST:PORT", help="The empty node to add.", show_default=False)
-    ],
+    node: Annotated[str, typer.Argument(metavar="NEW-HOST:PORT", help="The empty node to add.")],
     where: EntryNode,
     replica: Annotated[
         bool,
@@ -520,9 +515,7 @@ def del_node(
     where: EntryNode,
     node: Annotated[
         str,
-        typer.Argument(
-            metavar="NODE", help="The node to remove, as a node id or HOST:PORT.", show_default=False
-        ),
+        typer.Argument(metavar="NODE", help="The node to remove, as a node id or HOST:PORT."),
     ],
     *,
     access: Access,
@@ -540,9 +533,7 @@ def del_node(
 @app.command()
 @with_access
 def failover(
-    where: Annotated[
-        str, typer.Argument(metavar="HOST:PORT", help="The replica to promote.", show_default=False)
-    ],
+    where: Annotated[str, typer.Argument(metavar="HOST:PORT", help="The replica to promote.")],
     force: Annotated[
         bool,
         typer.Option(
@@ -573,7 +564,7 @@ def call(
     where: EntryNode,
     command: Annotated[
         list[str],
-        typer.Argument(metavar="COMMAND...", help="The command and its arguments.", show_default=False),
+        typer.Argument(metavar="COMMAND...", help="The command and its arguments."),
     ],
     only_primaries: Annotated[bool, typer.Option("--only-primaries", help="Run on primaries only.")] = False,
     only_replicas: Annotated[bool, typer.Option("--only-replicas", help="Run on replicas only.")] = False,

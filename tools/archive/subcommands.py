@@ -33,9 +33,7 @@ _INTERVAL_MS = range(100, 30_001)
 _KEEP_MS_MIN = 1000
 _FAULTS_SHOWN = 20
 
-LocationText = Annotated[
-    str, typer.Argument(metavar="DIR|URL", help="The archive's directory or s3:// URL.", show_default=False)
-]
+LocationText = Annotated[str, typer.Argument(metavar="DIR|URL", help="The archive's directory or s3:// URL.")]
 
 
 @archive.command("run")
@@ -43,7 +41,7 @@ LocationText = Annotated[
 def run(
     where: Annotated[
         str,
-        typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, or a server.", show_default=False),
+        typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, or a server."),
     ],
     place: LocationText,
     keep: Annotated[

@@ -26,9 +26,7 @@ def backup(
     where: Server,
     location: Annotated[
         str,
-        typer.Argument(
-            metavar="DIR|URL", help="The directory or s3:// URL for the backup.", show_default=False
-        ),
+        typer.Argument(metavar="DIR|URL", help="The directory or s3:// URL for the backup."),
     ],
     consistent: Annotated[
         bool, typer.Option("--consistent", help="Pause writes briefly, so that all shards show one moment.")

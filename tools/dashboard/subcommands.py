@@ -28,9 +28,7 @@ _PUBLISH_S = 0.5
 def dashboard(
     where: Annotated[
         str | None,
-        typer.Argument(
-            metavar="[HOST:PORT]", help="Any node of the cluster, or a standalone node.", show_default=False
-        ),
+        typer.Argument(metavar="[HOST:PORT]", help="Any node of the cluster, or a standalone node."),
     ] = None,
     port: Annotated[
         int, typer.Option(min=0, max=65535, help="Local port on which to serve the dashboard.")

@@ -29,7 +29,6 @@ Origin = Annotated[
         metavar="SOURCE",
         help="Any node of a cluster, or a standalone primary or one of its Sentinels. A URL gives it "
         "credentials and TLS settings of its own; with HOST:PORT, it shares the target's.",
-        show_default=False,
     ),
 ]
 Rehearse = Annotated[
@@ -45,7 +44,6 @@ ReplicateFrom = Annotated[
     typer.Option(
         metavar="HOST:PORT",
         help="A node of the target as the source reaches it. Defaults to the target's primary.",
-        show_default=False,
     ),
 ]
 RewriteConfig = Annotated[
@@ -57,7 +55,7 @@ RewriteConfig = Annotated[
 ]
 SentinelPassword = Annotated[
     str | None,
-    typer.Option(help="Password for the source's Sentinels. Defaults to its login.", show_default=False),
+    typer.Option(help="Password for the source's Sentinels. Defaults to its login."),
 ]
 
 
@@ -67,12 +65,12 @@ def import_(
     origin: Origin,
     where: Annotated[
         str,
-        typer.Argument(metavar="TARGET", help="Any node of an empty cluster.", show_default=False),
+        typer.Argument(metavar="TARGET", help="Any node of an empty cluster."),
     ],
     rehearse: Rehearse = False,
     database: Annotated[
         int | None,
-        typer.Option(min=0, help="Import only this database, into database 0.", show_default=False),
+        typer.Option(min=0, help="Import only this database, into database 0."),
     ] = None,
     skip_unsupported: Annotated[
         bool, typer.Option("--skip-unsupported", help="Leave out the search indexes that the target refuses.")

@@ -29,9 +29,7 @@ app = typer.Typer()
 Sources = Annotated[
     list[str],
     typer.Argument(
-        metavar="DIR|FILE|URL...",
-        help="A backup, an archive or RDB files, as paths or s3:// URLs.",
-        show_default=False,
+        metavar="DIR|FILE|URL...", help="A backup, an archive or RDB files, as paths or s3:// URLs."
     ),
 ]
 At = Annotated[
@@ -39,7 +37,6 @@ At = Annotated[
     typer.Option(
         metavar="TIME",
         help="Restore an archive as of this time, such as 2027-01-04T14:03:07Z, and not its newest point.",
-        show_default=False,
     ),
 ]
 Match = Annotated[
@@ -47,12 +44,11 @@ Match = Annotated[
     typer.Option(
         metavar="PATTERN",
         help="Restore only the keys that match this glob, and no functions or indexes. Can be repeated.",
-        show_default=False,
     ),
 ]
 Database = Annotated[
     int | None,
-    typer.Option(min=0, help="Restore only this database of the files, into database 0.", show_default=False),
+    typer.Option(min=0, help="Restore only this database of the files, into database 0."),
 ]
 KeepPasswords = Annotated[
     bool,

@@ -20,9 +20,7 @@ RESTORE_RULES = (
 
 Server = Annotated[
     str,
-    typer.Argument(
-        metavar="HOST:PORT", help="Any node of the cluster, or a standalone server.", show_default=False
-    ),
+    typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, or a standalone server."),
 ]
 
 

@@ -62,7 +62,7 @@ def tls_context(
 
 
 USER: TypeAlias = Annotated[
-    str | None, typer.Option(help="Authenticate as this ACL user instead of `default`.", show_default=False)
+    str | None, typer.Option(help="Authenticate as this ACL user instead of `default`.")
 ]
 PASSWORD: TypeAlias = Annotated[
     str | None,
@@ -71,7 +71,6 @@ PASSWORD: TypeAlias = Annotated[
         "-a",
         help="Password for the nodes. Defaults to the content of the file $STARLING_AUTH_FILE (without "
         "--user), then to $REDISCLI_AUTH.",
-        show_default=False,
     ),
 ]
 
@@ -127,9 +126,7 @@ def access(
     password: PASSWORD = None,
     password_file: Annotated[
         Path | None,
-        typer.Option(
-            help="File with the password, which is read again after a rotation.", show_default=False
-        ),
+        typer.Option(help="File with the password, which is read again after a rotation."),
     ] = None,
     askpass: Annotated[
         bool,

@@ -9,9 +9,7 @@ from starling.tools.lib.errors import AdminError
 
 EntryNode = Annotated[
     str,
-    typer.Argument(
-        metavar="HOST:PORT", help="Any node of the cluster, also as a redis:// URL.", show_default=False
-    ),
+    typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, also as a redis:// URL."),
 ]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
