@@ -30,7 +30,7 @@ from starling.tools.lib.client.waiting import when_loaded
 from starling.tools.lib.console.arguments import EntryNode, Yes, confirm
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.console.output import out, print_data, print_error, say
-from starling.tools.lib.console.progress import progress
+from starling.tools.lib.console.progress import ShownProgress
 from starling.tools.lib.console.units import counted, parse_bytes
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.health.advice import slow_failover
@@ -459,7 +459,7 @@ def fix(
         for each in cancel_failing(cluster):
             say(f"slots {show_ranges(each.slots)}: cancelled an atomic migration that kept failing")
         health = check_cluster(cluster)
-        shown = progress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
+        shown = ShownProgress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
         fix_cluster(
             cluster,
             shown,

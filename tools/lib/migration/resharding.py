@@ -14,7 +14,7 @@ from starling.tools.lib.client.connection import config, show
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.interrupts import stop_requests
 from starling.tools.lib.console.output import out, print_error, say
-from starling.tools.lib.console.progress import progress
+from starling.tools.lib.console.progress import ShownProgress
 from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.health.check import check
@@ -139,7 +139,10 @@ def run_moves(
         )
     keys, size = total(volumes.values())
     try:
-        with stop_requests() as should_stop, progress(out, keys=keys, slots=len(moves), size=size) as shown:
+        with (
+            stop_requests() as should_stop,
+            ShownProgress(out, keys=keys, slots=len(moves), size=size) as shown,
+        ):
             pace = Pace(volumes, options.max_bandwidth, options.slots_at_once, should_stop)
             move_slots(cluster, moves, shown, options.batch, method=options.method, pace=pace, report=say)
     except MoveStoppedError as error:

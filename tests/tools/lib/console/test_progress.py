@@ -7,13 +7,12 @@ import pytest
 from rich.console import Console
 
 from starling.tools.lib.console import progress as progress_module
-from starling.tools.lib.console.progress import BarProgress, LineProgress, progress
+from starling.tools.lib.console.progress import ShownProgress
 
 
 def test_lines_are_printed_without_a_terminal() -> None:
     text = io.StringIO()
-    shown = progress(Console(file=text, width=120), keys=10, slots=2)
-    assert isinstance(shown, LineProgress)
+    shown = ShownProgress(Console(file=text, width=120), keys=10, slots=2)
     with shown:
         shown.add(keys=10)
         shown.add(slots=2)
@@ -23,11 +22,11 @@ def test_lines_are_printed_without_a_terminal() -> None:
 
 def test_a_bar_on_a_terminal() -> None:
     text = io.StringIO()
-    shown = progress(Console(file=text, width=120, force_terminal=True), keys=10, slots=2)
-    assert isinstance(shown, BarProgress)
+    shown = ShownProgress(Console(file=text, width=120, force_terminal=True), keys=10, slots=2)
     with shown:
         shown.add(keys=10)
         shown.add(slots=2)
+    assert "━" in text.getvalue() and "moved" not in text.getvalue()
     assert "2/2" in text.getvalue()
     assert "10/10 keys" in text.getvalue()
     assert "keys/s" in text.getvalue()
@@ -38,7 +37,7 @@ def test_slots_add_to_the_time_left_only_key_by_key(monkeypatch, size, left_s) -
     clock = SimpleNamespace(monotonic=lambda: 0.0)
     monkeypatch.setattr(progress_module, "time", clock)
     text = io.StringIO()
-    with progress(Console(file=text, width=120), keys=100, slots=1000, size=1000) as shown:
+    with ShownProgress(Console(file=text, width=120), keys=100, slots=1000, size=1000) as shown:
         clock.monotonic = lambda: 10.0
         shown.add(keys=50, size=size)
     assert text.getvalue().endswith(f", {left_s} s left\n")
