@@ -28,7 +28,7 @@ from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile, UnreadableFileError
 from starling.tools.lib.bulk.reading.shard_copy import ShardCopy
-from starling.tools.lib.client.connection import Address, ServerError, show
+from starling.tools.lib.client.connection import Address, show
 from starling.tools.lib.console.interrupts import signals_deferred
 from starling.tools.lib.console.output import out, say
 from starling.tools.lib.console.stages import Findings, Stage
@@ -36,7 +36,7 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import TemporarySpaceError
 from starling.tools.lib.nodes.layout import Layout, Nodes
-from starling.tools.lib.nodes.retry import UnstableClusterError, is_transient
+from starling.tools.lib.nodes.retry import UnstableClusterError, is_unavailable
 from starling.tools.lib.nodes.slots import ranges, show_ranges
 from starling.tools.lib.settings.copying import count_entries
 from starling.tools.lib.settings.state import Entries
@@ -100,7 +100,7 @@ class Backup:
             try:
                 return self._copy(folder)
             except AdminError as error:
-                if not is_transient(error) and not _is_unsynced(error):
+                if not is_unavailable(error):
                     raise
                 folder.clear()
                 deadline_s = deadline_s or time.monotonic() + self._options.timeout_s
@@ -252,7 +252,3 @@ def _poll(running: list[Future[None]]) -> bool:
 def _ownership(layout: Layout) -> list[tuple[str, int, frozenset[int]]]:
     """The config epoch reveals a slot that has moved away and back."""
     return [(shard.id, shard.epoch, shard.slots) for shard in layout.serving]
-
-
-def _is_unsynced(error: AdminError) -> bool:
-    return isinstance(error, ServerError) and error.code == "NOMASTERLINK"

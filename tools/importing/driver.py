@@ -22,7 +22,7 @@ from starling.tools.importing.writer import ReplicaLagError, Writers
 from starling.tools.lib.bulk.indexes.builds import await_builds, describe_builds, running_builds
 from starling.tools.lib.bulk.reading.snapshot import Position
 from starling.tools.lib.client.connection import info, key_count, show
-from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.client.waiting import await_result, wait_until
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
@@ -310,14 +310,10 @@ class Import:
             self._switch.reopen()
 
     def _await_source(self, step: Callable[[], object]) -> None:
-        def failure() -> str:
-            try:
-                step()
-            except SourceUnavailableError as error:
-                return str(error)
-            return ""
-
-        wait_until("the source", failure, self._options.timeout_s, say)
+        timeout_s = self._options.timeout_s
+        await_result(
+            "the source", step, lambda each: isinstance(each, SourceUnavailableError), timeout_s, say
+        )
 
     def _drain(self) -> list[dict[str, str]]:
         """Applies the streams up to the sources' current offsets, and returns their INFO at those."""

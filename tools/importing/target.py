@@ -7,7 +7,6 @@ from collections.abc import Callable
 from starling.tools.lib.bulk.writing import functions
 from starling.tools.lib.client.connection import Client, config, info, key_count, show
 from starling.tools.lib.client.refusals import hidden_cluster, sentinel_port
-from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes import retry
@@ -46,7 +45,7 @@ class ImportTarget:
             layout.require_disjoint()
             return layout.serving
 
-        return retry.await_target(read, say)
+        return retry.await_target(read)
 
     def primaries(self) -> list[Client]:
         return [self.nodes.client(shard.primary) for shard in self.shards()]

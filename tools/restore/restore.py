@@ -11,7 +11,6 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import TypeVar
 
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
@@ -28,9 +27,9 @@ from starling.tools.lib.console.output import out, say
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
-from starling.tools.lib.nodes import retry
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import require_commands, require_size
+from starling.tools.lib.nodes.retry import UnstableClusterError, await_target, is_transient
 from starling.tools.lib.nodes.saving import await_save
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.settings.change import Changes
@@ -38,7 +37,6 @@ from starling.tools.lib.settings.copying import copy_entries, keeping_passwords,
 from starling.tools.lib.settings.state import USER, Entries, parse_values, read_shared
 from starling.tools.lib.settings.values import are_equal, title
 
-_T = TypeVar("_T")
 _ATTEMPTS = 4
 _NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
@@ -68,7 +66,7 @@ class Restore:
         self._nodes = nodes
         self._inputs = inputs
         self._options = options
-        self._target = self._patiently(partial(Target, nodes))
+        self._target = await_target(partial(Target, nodes))
         self._survey = Survey(inputs, self._target)
         self._indexes: indexes.Requests = []
         self._creates_indexes_first = False
@@ -81,9 +79,9 @@ class Restore:
             with self._stage("checking files") as stage:
                 self._survey.run(stage)
             self._check_files()
-            self._patiently(self._check_target)
-            self._indexes = self._patiently(self._check_indexes)
-            with closing(self._patiently(partial(Router, self._nodes, say))) as router:
+            await_target(self._check_target)
+            self._indexes = await_target(self._check_indexes)
+            with closing(await_target(partial(Router, self._nodes, say))) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
                 router.require_writable(self._survey.slot_keys)
                 self._warn_of_logins(shared)
@@ -98,7 +96,7 @@ class Restore:
         if shared:  # It comes last, because it may change the password of the connections above.
             if self._options.keep_passwords:  # They may have been rotated while the keys were written.
                 shared = self._keeping_passwords(shared)
-            primary, access = self._patiently(self._target.primaries)[0].address, self._nodes.access
+            primary, access = await_target(self._target.primaries)[0].address, self._nodes.access
             with closing(Changes(primary, access, say)) as changes:
                 copy_entries(changes, shared, access, say)
 
@@ -117,7 +115,7 @@ class Restore:
         return entries
 
     def _target_users(self) -> dict[str, str]:
-        return parse_values(USER, self._patiently(lambda: self._target.primaries()[0].call("ACL", "LIST")))
+        return parse_values(USER, await_target(lambda: self._target.primaries()[0].call("ACL", "LIST")))
 
     def _keeping_passwords(self, shared: Entries) -> Entries:
         """A rotation in a cluster with shared state leaves the files alone, so they may hold a password that
@@ -133,7 +131,7 @@ class Restore:
             from_file = {"default"} if any(path) else set()
             return from_file | {name for _, name in (*known, own_user(access))}
 
-        names = self._patiently(confirmed)
+        names = await_target(confirmed)
         return keeping_passwords(shared, self._target_users(), names)
 
     def _warn_of_logins(self, shared: Entries) -> None:
@@ -166,9 +164,6 @@ class Restore:
         libraries = len(self._survey.libraries)
         more = f" and {counted(libraries, 'function library', 'function libraries')}" if libraries else ""
         return counted(keys, "key") + more
-
-    def _patiently(self, step: Callable[[], _T]) -> _T:
-        return retry.await_target(step, say)
 
     def _check_files(self) -> None:
         survey, options, patterns = self._survey, self._options, self._inputs.patterns
@@ -214,7 +209,7 @@ class Restore:
         layout = self._nodes.layout()
         if layout.uncovered.intersection(self._survey.slot_keys):
             # A primary that has just failed may soon be replaced.
-            kind = retry.UnstableClusterError if layout.unreachable else AdminError
+            kind = UnstableClusterError if layout.unreachable else AdminError
             raise kind(layout.describe_uncovered())
         for database, keys in sorted(self._survey.keys.items()):
             if not self._target.has_database(database):
@@ -262,7 +257,7 @@ class Restore:
 
     def _question(self, passes: Passes) -> str:
         """Looks for keys that would be overwritten, and returns the question to ask before writing."""
-        survey, held = self._survey, self._patiently(self._target.count_keys)
+        survey, held = self._survey, await_target(self._target.count_keys)
         if survey.expired:
             say(f"Skipping {counted(survey.expired, 'expired key')}.")
         replace = self._options.replace
@@ -282,7 +277,7 @@ class Restore:
                     f"{different}. Pass --replace to overwrite existing keys"
                 )
             if found.growth:
-                self._patiently(
+                await_target(
                     lambda: self._target.require_memory(self._nodes.layout(), found.growth, adds=True)
                 )
         what = self._describe(sum(survey.keys.values()) - survey.superseded)
@@ -300,7 +295,7 @@ class Restore:
         """This needs all shards and the tunnels between them, which the keys and the settings do not."""
         skips = self._options.skip_unsupported
         try:
-            count = self._patiently(
+            count = await_target(
                 lambda: indexes.create(self._target.primaries()[0], self._indexes, skips=skips)
             )
         except WaitTimeoutError as error:
@@ -312,7 +307,7 @@ class Restore:
     def _await_builds(self) -> None:
         """The builds end without the tool, so running out of time is no failure."""
         try:
-            shards, with_replicas = self._patiently(self._nodes.layout).serving, self._nodes.is_cluster
+            shards, with_replicas = await_target(self._nodes.layout).serving, self._nodes.is_cluster
             addresses = [
                 each for shard in shards for each in (shard.primary, *shard.replicas * with_replicas)
             ]
@@ -326,7 +321,7 @@ class Restore:
             try:
                 await_save(primary, say, all_writes=True)
             except AdminError as error:
-                if retry.is_transient(error):
+                if is_transient(error):
                     raise
                 say(f"warning: the keys may not be on the target's disks yet: {error}")
 
@@ -335,25 +330,25 @@ class Restore:
         after they were verified, so it causes another round.
         """
         target, libraries, replace = self._target, self._survey.libraries, self._options.replace
-        evictions = self._patiently(target.count_evictions)
+        evictions = await_target(target.count_evictions)
         for _ in range(_ATTEMPTS):
-            before_writing = self._patiently(target.histories)
-            self._patiently(lambda: functions.load(target.primaries(), libraries, replace=replace))
+            before_writing = await_target(target.histories)
+            await_target(lambda: functions.load(target.primaries(), libraries, replace=replace))
             with self._stage("restoring") as stage:
                 passes.write(stage, replace=replace)
-            before_verifying = self._patiently(target.histories)
+            before_verifying = await_target(target.histories)
             with self._stage("verifying") as stage:
                 found = passes.compare(stage)
-            lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
+            lacking = await_target(lambda: functions.missing(target.primaries(), libraries))
             if self._indexes and not self._creates_indexes_first:
                 self._create_indexes()
-            self._patiently(self._save)
+            await_target(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
-            after = self._patiently(partial(target.histories, with_spares=True))
+            after = await_target(partial(target.histories, with_spares=True))
             kinds = (("missing", found.missing), ("different", found.different))
             wrong = [f"{counted(keys.count, 'key')} {kind} ({keys})" for kind, keys in kinds if keys.count]
             wrong += [f"the function library '{name}' missing or different" for name in lacking]
-            evicted = self._patiently(target.count_evictions) - evictions
+            evicted = await_target(target.count_evictions) - evictions
             if evicted > 0 and self._inputs.patterns:
                 say(f"warning: the target has evicted {counted(evicted, 'key')} during the restore")
             if not wrong and before_verifying <= after:

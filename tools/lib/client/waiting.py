@@ -65,19 +65,35 @@ def sleep_unless(should_stop: Callable[[], bool], duration_s: float) -> None:
         time.sleep(_POLL_S)
 
 
+def await_result(
+    what: str,
+    call: Callable[[], _T],
+    is_temporary: Callable[[AdminError], bool],
+    timeout_s: float,
+    report: Callable[[str], None] | None,
+) -> _T:
+    """Like wait_until(), but returns the result of `call`, which is repeated after a temporary error."""
+    results: list[_T] = []
+
+    def attempt() -> str:
+        try:
+            results.append(call())
+        except AdminError as error:
+            if not is_temporary(error):
+                raise
+            return str(error)
+        return ""
+
+    wait_until(what, attempt, timeout_s, report)
+    return results[0]
+
+
 def when_loaded(call: Callable[[], _T], report: Callable[[str], None] | None = None) -> _T:
     """Returns the result of `call`, which is repeated for as long as a node replies LOADING.
 
     Any node can reply so, after a restart or during a full sync. Raises WaitTimeoutError if the load stalls.
     """
-    results: list[_T] = []
-
-    def attempt() -> str:
-        results.append(call())
-        return ""
-
-    wait_until("a node", attempt, LOAD_STALL_S, report)
-    return results[0]
+    return await_result("a node", call, lambda _: False, LOAD_STALL_S, report)
 
 
 def loaded_cluster_text(client: Client, subcommand: str) -> str:

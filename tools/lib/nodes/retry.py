@@ -10,7 +10,8 @@ from typing import TypeVar
 
 from starling.tools.lib.client.connection import ServerError, UnreachableError
 from starling.tools.lib.client.refusals import Refusal
-from starling.tools.lib.client.waiting import wait_until
+from starling.tools.lib.client.waiting import await_result, wait_until
+from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.nodes.topology import Cluster, Member, cluster_info
 
@@ -77,21 +78,9 @@ def is_unavailable(error: AdminError) -> bool:
     return is_transient(error) or (isinstance(error, ServerError) and error.code == "NOMASTERLINK")
 
 
-def await_target(step: Callable[[], _T], report: Callable[[str], None]) -> _T:
+def await_target(step: Callable[[], _T]) -> _T:
     """Runs a step of a restore or import, repeating it while it fails for a transient reason."""
-    results: list[_T] = []
-
-    def attempt() -> str:
-        try:
-            results.append(step())
-        except AdminError as error:
-            if not is_transient(error):
-                raise
-            return str(error)
-        return ""
-
-    wait_until("the target", attempt, RETRY_S, report)
-    return results[0]
+    return await_result("the target", step, is_transient, RETRY_S, say)
 
 
 def retry(cluster: Cluster, attempt: Callable[[], None], work_done: Callable[[], int]) -> None:

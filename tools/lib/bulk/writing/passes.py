@@ -25,7 +25,6 @@ from starling.tools.lib.bulk.writing.router import Request, Sender
 from starling.tools.lib.bulk.writing.survey import Survey
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.client.connection import ServerError
-from starling.tools.lib.console.output import say
 from starling.tools.lib.console.stages import Findings, Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.preflight import denials
@@ -105,7 +104,7 @@ class Passes:
     @cached_property
     def _can_restore(self) -> bool:
         primaries = self._target.primaries
-        return not await_target(lambda: any(denials(each, ["RESTORE"]) for each in primaries()), say)
+        return not await_target(lambda: any(denials(each, ["RESTORE"]) for each in primaries()))
 
     def compare(self, stage: Stage) -> Comparison:
         """Reads every key from the target, and compares it with the file's."""

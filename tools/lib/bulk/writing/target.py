@@ -12,7 +12,6 @@ from starling.protocol.rdb.records import Record
 from starling.protocol.value_types import DECLARED
 from starling.tools.lib.client.connection import Client, ServerError, config, info, show
 from starling.tools.lib.client.refusals import Refusal
-from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import database_sizes
@@ -79,7 +78,7 @@ class Target:
             return ""
         if declared.name not in self._is_missing:
             request = ("COMMAND", "INFO", declared.command)
-            replies = await_target(lambda: [each.pipeline([request])[0] for each in self.primaries()], say)
+            replies = await_target(lambda: [each.pipeline([request])[0] for each in self.primaries()])
             self._is_missing[declared.name] = [None] in replies
         return declared.name.decode() if self._is_missing[declared.name] else ""
 
