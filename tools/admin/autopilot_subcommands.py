@@ -126,10 +126,6 @@ def _print_status(found: AutopilotStatus, *, as_json: bool) -> None:
         (print_data if as_json else say)(line)
 
 
-def _conclude(line: str, as_json: bool) -> None:
-    (print_error if as_json else say)(line)
-
-
 @app.command()
 @with_access
 def status(
@@ -218,7 +214,7 @@ def scale(
         raise AdminError("--wait and --wait-drained are mutually exclusive")
     with _control(where, access, timeout, as_json) as control:
         _set_shape(control, given)
-        _conclude(f"The wanted shape is {describe_shape(control.status.shape)}", as_json)
+        control.report(f"The wanted shape is {describe_shape(control.status.shape)}")
         with if_unfinished(_undo_scale(control, where, given)):
             if wait:
                 control.wait_stable()
@@ -229,9 +225,9 @@ def scale(
             raise AdminError(f"somebody has changed the shape meanwhile, to {describe_shape(shape)}")
         if wait or wait_drained:
             done = "The cluster has this shape and is stable" if wait else "No drained node is in a shard"
-            _conclude(f"[OK] {done}", as_json)
+            control.report(f"[OK] {done}")
         else:
-            _conclude(_what_next(control, where), as_json)
+            control.report(_what_next(control, where))
 
 
 def _set_shape(control: Control, given: dict[str, int | None]) -> None:
@@ -280,17 +276,17 @@ def drain(
         title = f"{member.name} ({member.id[:8]})"
         if undo:
             control.undrain(member.id)
-            _conclude(_undrained(control, access, member.id, title), as_json)
+            control.report(_undrained(control, access, member.id, title))
             return
         way_back = undo_drain(control.status, where, member).line
         with if_unfinished(way_back):
             control.drain(member.id)
-            _conclude(f"Draining {title}", as_json)
+            control.report(f"Draining {title}")
             if no_wait:
-                _conclude(f"{_what_next(control, where)}. {way_back}", as_json)
+                control.report(f"{_what_next(control, where)}. {way_back}")
                 return
             control.wait_drained(member.id)
-        _conclude(f"[OK] {title} is drained. The cluster removes it once it has stopped", as_json)
+        control.report(f"[OK] {title} is drained. The cluster removes it once it has stopped")
 
 
 def _undrained(control: Control, access: Access, node_id: str, title: str) -> str:
@@ -312,9 +308,7 @@ def pause(where: EntryNode, timeout: Timeout = None, as_json: AsJson = False, *,
         with if_unfinished(f"To end the pause: `starling resume {where}`"):
             control.pause()
             control.wait_idle()
-        _conclude(
-            "[OK] The autopilot is paused. Failed nodes are not replaced until `starling resume`", as_json
-        )
+        control.report("[OK] The autopilot is paused. Failed nodes are not replaced until `starling resume`")
 
 
 @app.command()
@@ -323,4 +317,4 @@ def resume(where: EntryNode, timeout: Timeout = None, as_json: AsJson = False, *
     """Let a paused self-managing cluster continue."""
     with _control(where, access, timeout, as_json) as control:
         control.resume()
-        _conclude("[OK] The autopilot is running", as_json)
+        control.report("[OK] The autopilot is running")

@@ -70,15 +70,6 @@ def _session(where: str, access: Access, *, save: bool = False, force: bool = Fa
         changes.require_saved()  # Last, so that the command has printed all its warnings.
 
 
-def _change(
-    where: str, access: Access, command: Iterable[str], done: str, *, save: bool, force: bool
-) -> None:
-    with _session(where, access, save=save, force=force) as changes:
-        changes.apply(*command)
-        changes.check_replica_login()
-        changes.conclude(printable(done))
-
-
 @config.command("set", cls=VerbatimCommand)
 @with_access
 def config_set(
@@ -92,14 +83,10 @@ def config_set(
     """Set directives."""
     if len(pairs) % 2:
         raise typer.BadParameter("each directive needs one value; quote a value that has spaces")
-    _change(
-        where,
-        access,
-        ("CONFIG", "SET", *pairs),
-        f"Set {', '.join(pairs[::2])}",
-        save=save,
-        force=rewrite_config,
-    )
+    with _session(where, access, save=save, force=rewrite_config) as changes:
+        changes.apply("CONFIG", "SET", *pairs)
+        changes.check_replica_login()
+        changes.conclude(printable(f"Set {', '.join(pairs[::2])}"))
 
 
 @config.command("unset", short_help="Return directives to each node's own value or to the default.")
@@ -168,14 +155,10 @@ def config_get(
     secrets: dict[str, int] = {}
     for name, by_node in sorted(found.items()):
         if are_equal(DIRECTIVE, name, by_node.values()):
-            _print_entry(DIRECTIVE, name, shown(DIRECTIVE, name, min(by_node.values()), secrets), shared)
+            text = shown(DIRECTIVE, name, min(by_node.values()), secrets)
         else:
-            _print_entry(
-                DIRECTIVE,
-                name,
-                f"differs: {describe(DIRECTIVE, name, by_node, secrets, in_full=True)}",
-                shared,
-            )
+            text = f"differs: {describe(DIRECTIVE, name, by_node, secrets, in_full=True)}"
+        _print_entry(DIRECTIVE, name, text, shared)
         if name in unstored:
             print_error(f"[WARNING] {name} {NOT_STORED}.")
 
@@ -200,8 +183,7 @@ def config_diff(
     _report_unread(errors)
     between, from_files = [*drift(nodes, in_full=True)], [*file_findings(nodes, in_full=True)]
     for finding in sorted(between + from_files, key=lambda each: -each.severity):
-        for line in tagged_lines(finding):
-            say(line)
+        say(*tagged_lines(finding))
     for text in overridden(nodes):
         say(f"[INFO] {text}.")
     if unknown := [each.node for each in nodes if each.files is None and not each.errors]:
@@ -227,9 +209,10 @@ def acl_setuser(
     access: Access,
 ) -> None:
     """Create or change a user."""
-    _change(
-        where, access, ("ACL", "SETUSER", *args), f"Set the user {args[0]}", save=save, force=rewrite_config
-    )
+    with _session(where, access, save=save, force=rewrite_config) as changes:
+        changes.apply("ACL", "SETUSER", *args)
+        changes.check_replica_login()
+        changes.conclude(printable(f"Set the user {args[0]}"))
 
 
 @acl.command("deluser")
@@ -268,11 +251,10 @@ def acl_list(where: EntryNode, *, access: Access) -> None:
     secrets: dict[str, int] = {}
     for name, rules in sorted(users.items()):
         if name in drifted:
-            _print_entry(
-                USER, name, f"differs: {describe(USER, name, drifted[name], secrets, in_full=True)}", shared
-            )
+            text = f"differs: {describe(USER, name, drifted[name], secrets, in_full=True)}"
         else:
-            _print_entry(USER, name, shown(USER, name, rules, secrets), shared)
+            text = shown(USER, name, rules, secrets)
+        _print_entry(USER, name, text, shared)
 
 
 @function.command("load")

@@ -103,8 +103,7 @@ def _require_healthy(cluster: Cluster) -> None:
     """
     health = _check(cluster)
     if not health.is_healthy:
-        for line in health.lines():
-            say(line)
+        say(*health.lines())
         raise AdminError("the cluster check failed; `starling fix` may help. Nothing was changed")
 
 
@@ -155,8 +154,7 @@ def check(
         with suppress(ServerError):  # This waits while the node loads its data. A BUSY one is a finding.
             read_view(client, print_error)
         report, findings = read_findings(client, access, allows_redis=True)
-    for line in check_lines(report, findings):
-        say(line)
+    say(*check_lines(report, findings))
     raise typer.Exit(int(worst(findings) >= Severity.ERROR))
 
 
@@ -199,8 +197,7 @@ def events(
     try:
         for event in stream_events(reader, follow=follow):
             text = describe_event(event, reader.names)
-            for line in [event.as_json(text)] if as_json else formatter.lines(event, text):
-                say(line)
+            say(*([event.as_json(text)] if as_json else formatter.lines(event, text)))
     except KeyboardInterrupt:
         return
 
@@ -247,8 +244,7 @@ def create(
     for client in clients.values():
         require_empty(client, print_error)
     _show_roles(assignments)
-    for line in differences(clients.values()):
-        say(line)
+    say(*differences(clients.values()))
     confirm("Form this cluster?", yes)
     if secret:
         cluster_secret = membership.new_secret()
@@ -257,8 +253,7 @@ def create(
         say("All nodes have a new cluster-secret")
     with if_unfinished(f"To finish: `starling create --ensure --replicas {replicas} {' '.join(nodes)}`"):
         form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
-    for line in slow_failover(clients[assignments[0].address]) if replicas else ():
-        say(line)
+    say(*(slow_failover(clients[assignments[0].address]) if replicas else ()))
     for client in clients.values():
         client.close()
     say(f"[OK] {len(assignments)} nodes, cluster_state:ok")
@@ -470,8 +465,7 @@ def fix(
         cluster.reload()
         wait_for_agreement(cluster)
         health = _check(cluster)
-    for line in health.lines():
-        say(line)
+    say(*health.lines())
     if not health.is_healthy:
         raise typer.Exit(1)
 
@@ -501,8 +495,7 @@ def add_node(
         elif replica:
             primary = membership.primary_with_fewest_replicas(cluster)
         node_id = membership.add_node(cluster, parse_address(node), primary, say)
-        for line in differences([*map(cluster.client, cluster.members), cluster.client(parse_address(node))]):
-            say(line)
+        say(*differences([*map(cluster.client, cluster.members), cluster.client(parse_address(node))]))
     role = (
         f"replica of {primary.title}" if primary else "spare" if autopilot.is_on else "primary without slots"
     )

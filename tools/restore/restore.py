@@ -148,8 +148,7 @@ class Restore:
         result = self._keeping_passwords(shared) if keeps else shared
         if kept := [title(*key) for key in sorted(shared) if not are_equal(*key, (shared[key], result[key]))]:
             say(f"These keep the target's login, which differs from the backup's: {', '.join(kept)}.")
-        for warning in login_warnings(result, held, _FILES_ADVICE if keeps else _KEEP_ADVICE):
-            say(warning)
+        say(*login_warnings(result, held, _FILES_ADVICE if keeps else _KEEP_ADVICE))
         if new := [
             title(*key) for key, rules in shared.items() if key[0] == USER and rules and key[1] not in held
         ]:

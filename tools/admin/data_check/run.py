@@ -84,8 +84,7 @@ class _Run:
 
     def _record(self, result: Comparison) -> None:
         self._results[result.primary, result.replica] = result
-        for line in result.lines():
-            say(line)
+        say(*result.lines())
 
     def _report_unreplicated(self) -> bool:
         """Reports the nodes that are in no result. Returns whether that is harmless."""

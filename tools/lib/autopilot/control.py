@@ -76,7 +76,7 @@ class Control:
         self.status = AutopilotStatus()
         self.before: AutopilotStatus | None = None
         """The status before the first change."""
-        self._entry, self._access, self._timeout_s, self._report = entry, access, timeout_s, report
+        self._entry, self._access, self._timeout_s, self.report = entry, access, timeout_s, report
         self._expects_node, self._diagnose = expects_node, diagnose
         self._answered_at = entry
         self._problem, self._diagnosed_s = "", clock_s()
@@ -283,7 +283,7 @@ class Control:
         if line and (is_lasting or now_s - self._reported_s.get(line, -math.inf) >= _REPEAT_AFTER_S):
             recent = {each: at_s for each, at_s in self._reported_s.items() if now_s - at_s < _REPEAT_AFTER_S}
             self._reported_s, self._reported_line = recent | {line: now_s}, line
-            self._report(f"{now_s - self._started_s:5.0f} s  {text}")
+            self.report(f"{now_s - self._started_s:5.0f} s  {text}")
 
 
 def _progress_line(status: AutopilotStatus) -> str:

@@ -18,9 +18,10 @@ out = Console(
 _errors = Console(highlight=False, emoji=False, soft_wrap=True, stderr=True)
 
 
-def say(line: str) -> None:
-    """Prints a message to stdout, with the caller's flags in the commands that it advises."""
-    print_data(complete_message(line))
+def say(*lines: str) -> None:
+    """Prints messages to stdout, with the caller's flags in the commands that they advise."""
+    for line in lines:
+        print_data(complete_message(line))
 
 
 def print_data(line: str) -> None:
