@@ -136,16 +136,8 @@ class ClusterPlay:
 
     def state(self) -> State:
         """Returns the write counters, demo progress, active faults and per-node actions to show."""
-        load = self._load
         return {
-            "load": {
-                "is_running": load.is_running,
-                "writes": load.acknowledged,
-                "lost": load.lost,
-                "late": load.late,
-                "longest_wait_ms": round(1000 * load.longest_gap_s),
-                "refusal": load.refusal,
-            },
+            "load": self._load.to_json(),
             "scene": self._playing(),
             "offers": {
                 show(node.admin.address): [
@@ -198,7 +190,8 @@ class ClusterPlay:
         elif name == "stop":
             self._scene = None
             with self._exclusive("heal", TIMEOUT_S):
-                self._heal()
+                self._cluster.heal()
+                self._load.check()
         elif action := self._actions.get(name):
             with self._exclusive(action.title):
                 values = {
@@ -275,10 +268,6 @@ class ClusterPlay:
         self._player.play(step, self._load)
         if step.action == HEAL:
             self._load.check()
-
-    def _heal(self) -> None:
-        self._cluster.heal()
-        self._load.check()
 
 
 def _state_of(node: Node) -> str:

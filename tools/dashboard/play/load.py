@@ -4,6 +4,7 @@ writes.
 
 from __future__ import annotations
 
+from starling.tools.dashboard.play import api
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
 
@@ -14,7 +15,7 @@ INTERVAL_S = 0.05
 class Load:
     """Runs the background writers, and counts their writes since begin().
 
-    Any thread may read the properties, but callers must not call the methods concurrently.
+    Any thread may read the counters, but callers must not call begin(), check() or end() concurrently.
     """
 
     def __init__(self, cluster: RunningCluster) -> None:
@@ -23,34 +24,25 @@ class Load:
         self._unchecked: list[Writes] = []
 
     @property
-    def is_running(self) -> bool:
-        """Whether the background clients are writing to the cluster."""
-        return bool(self._unchecked)
-
-    @property
-    def acknowledged(self) -> int:
-        """The number of acknowledged writes."""
-        return sum(writes.acknowledged for writes in self._rounds)
-
-    @property
-    def late(self) -> int:
-        """The number of writes that were acknowledged more than a second after they were due to be sent."""
-        return sum(writes.late for writes in self._rounds)
-
-    @property
     def lost(self) -> int:
         """The number of acknowledged writes that were missing when they were read back."""
         return sum(len(writes.lost) for writes in self._rounds)
 
     @property
-    def refusal(self) -> str:
-        """The error with which writes are currently failing, or "" if they succeed."""
-        return self._rounds[-1].refusal if self._rounds else ""
-
-    @property
     def longest_gap_s(self) -> float:
         """The longest time for which a client had no write acknowledged."""
         return max((writes.longest_gap_s for writes in self._rounds), default=0.0)
+
+    def to_json(self) -> api.Load:
+        rounds = self._rounds
+        return {
+            "is_running": bool(self._unchecked),
+            "writes": sum(writes.acknowledged for writes in rounds),
+            "lost": self.lost,
+            "late": sum(writes.late for writes in rounds),
+            "longest_wait_ms": round(1000 * self.longest_gap_s),
+            "refusal": rounds[-1].refusal if rounds else "",
+        }
 
     def begin(self) -> None:
         """Resets the counters and starts writing. Raises AdminError if the cluster rejects writes."""

@@ -25,23 +25,25 @@ def test_writes_are_counted_verified_and_deleted(starling_cluster: Cluster) -> N
         primary = starling_cluster.primary_of("a")
         primary.kill()
         starling_cluster.wait_failover()
-        until("a late write", lambda: load.late)
+        until("a late write", lambda: load.to_json()["late"])
         load.check()
-        assert load.late > 0
+        assert load.to_json()["late"] > 0
         assert load.longest_gap_s > 0.5
         load.end()
-        assert not load.is_running
+        assert not load.to_json()["is_running"]
         assert not list(client.scan_iter("starling:writes:*"))
-    assert load.acknowledged > 10
+    assert load.to_json()["writes"] > 10
 
 
 def test_current_write_error_is_reported(starling_cluster: Cluster) -> None:
     load = Load(starling_cluster)
     load.begin()
-    assert load.refusal == ""
+    assert load.to_json()["refusal"] == ""
     for replica in starling_cluster.replicas_of("a"):
         replica.kill()
-    wait_until("a refusal", lambda: "" if "NOREPLICAS" in load.refusal else f"now: {load.refusal}", 20)
+    wait_until(
+        "a refusal", lambda: "" if "NOREPLICAS" in (now := load.to_json()["refusal"]) else f"now: {now}", 20
+    )
     starling_cluster.heal()
-    wait_until("writes to go on", lambda: load.refusal, 20)
+    wait_until("writes to go on", lambda: load.to_json()["refusal"], 20)
     load.end()
