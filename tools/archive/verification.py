@@ -28,12 +28,10 @@ def find_faults(catalog: Catalog) -> list[str]:
     spans = [*catalog.spans()]
     snapshots = {each for span in spans for each in span.last.snapshots}
     with Stage(out, "checking snapshots", sum(each.size for each in snapshots)) as stage:
-        done_bytes = 0
-        stage.done_bytes = lambda: done_bytes
         for each in snapshots:
             with catalog.noting():
                 for chunk in catalog.snapshot_chunks(each):
-                    done_bytes += len(chunk)
+                    stage.bytes += len(chunk)
     for name in {each.last.shared for each in spans} - {""}:
         with catalog.noting():
             catalog.fetch_shared(name)
@@ -47,15 +45,8 @@ def find_faults(catalog: Catalog) -> list[str]:
             case [*_, (earlier, _), (later, number)]:
                 # The stream must lead from one snapshot to the next.
                 at_later = replace(shard, state=replace(shard.state, offset=later.offset))
-                if (
-                    len(
-                        {
-                            _digest(catalog, replace(at_later, snapshot=each), number)
-                            for each in (earlier, later)
-                        }
-                    )
-                    > 1
-                ):
+                starts = (replace(at_later, snapshot=each) for each in (earlier, later))
+                if len({_digest(catalog, each, number) for each in starts}) > 1:
                     faults.append(f"{earlier.name} and its stream differ from {later.name}")
     return faults
 
@@ -67,11 +58,11 @@ def _check_segments(catalog: Catalog) -> dict[str, list[_Arrival]]:
     )
     sizes = [catalog.sizes.get(segments.segment_name(each), 0) for each in numbers]
     arrivals: dict[str, list[_Arrival]] = {}
-    checksum, done_bytes = "", 0
+    checksum = ""
     with Stage(out, "checking segments", sum(sizes)) as stage:
-        stage.done_bytes = lambda: done_bytes
         for number, size, result in zip(numbers, sizes, read_segments(catalog, numbers), strict=True):
-            previous, checksum, done_bytes = checksum, "", done_bytes + size
+            previous, checksum = checksum, ""
+            stage.bytes += size
             with catalog.noting():
                 header, _, checksum = result.result()
                 if previous and header.previous not in (previous, ""):

@@ -75,14 +75,13 @@ def download(catalog: Catalog, shards: Sequence[ShardPoint], last: int, folder: 
         Stage(out, "downloading", sum(sizes) + sum(each.size for each in snapshots.values())) as stage,
         ExitStack() as stack,
     ):
-        done_bytes, files, previous = 0, {}, ""
-        stage.done_bytes = lambda: done_bytes
+        files, previous = {}, ""
         for name, snapshot in snapshots.items():
             (folder / name / "aof").mkdir(parents=True)
             with (folder / name / "aof" / _BASE).open("wb") as base:
                 for chunk in catalog.snapshot_chunks(snapshot):
                     with temporary_space("the archive's snapshots"):
-                        done_bytes += base.write(chunk)
+                        stage.bytes += base.write(chunk)
             files[name] = _StreamFile(
                 stack.enter_context((folder / name / "aof" / _STREAM).open("wb")), snapshot, folder / name
             )
@@ -95,7 +94,7 @@ def download(catalog: Catalog, shards: Sequence[ShardPoint], last: int, folder: 
             for piece in pieces:
                 if piece.stream in files and number >= snapshots[piece.stream].first:
                     files[piece.stream].write(piece)
-            done_bytes, previous = done_bytes + size, checksum
+            stage.bytes, previous = stage.bytes + size, checksum
         for each in shards:
             files[each.stream].cut(each.state.offset)
 
@@ -163,16 +162,15 @@ def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.R
 
 
 def _await_load(node: subprocess.Popen[bytes], client: redis.Redis, folder: Path, shard: ShardPoint) -> None:
-    total_bytes, done_bytes = sum(each.stat().st_size for each in (folder / "aof").iterdir()), 0
+    total_bytes = sum(each.stat().st_size for each in (folder / "aof").iterdir())
     with Stage(out, f"replaying {shard.address}", total_bytes) as stage:
-        stage.done_bytes = lambda: done_bytes
         deadline_s = time.monotonic() + _START_S
         while node.poll() is None:
             try:
                 fields = client.info("persistence")
                 if not fields["loading"]:
                     return
-                done_bytes = fields["loading_loaded_bytes"]
+                stage.bytes = fields["loading_loaded_bytes"]
             except redis.ConnectionError:
                 if time.monotonic() > deadline_s:
                     raise

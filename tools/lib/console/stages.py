@@ -40,14 +40,14 @@ class Findings:
 class Stage:
     """A context manager that shows how far a stage has come, from a thread of its own.
 
-    The stage's code adds to `keys`, and sets `done_bytes` to a function that returns the bytes processed so
-    far. `total_bytes` is None if the size is not known in advance, as for a diskless snapshot.
+    The stage's code adds to `keys`, and either keeps `bytes` current or sets `done_bytes` to a function that
+    returns them. `total_bytes` is None if the size is not known in advance, as for a diskless snapshot.
     `detail` returns more text to show.
     """
 
     def __init__(self, console: Console, name: str, total_bytes: int | None = None) -> None:
-        self.keys = 0
-        self.done_bytes: Callable[[], int] = lambda: 0
+        self.keys = self.bytes = 0
+        self.done_bytes: Callable[[], int] = lambda: self.bytes
         self.detail: Callable[[], str] = str
         self._console = console
         self._name = name
