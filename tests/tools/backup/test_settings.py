@@ -9,9 +9,10 @@ from starling.tools.backup.subcommands import BACKUP_RULES
 from starling.tools.lib.client.connection import NO_AUTH, config
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.joining_drift import differences
+from starling.tools.lib.health.settings import drift
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries
-from starling.tools.lib.settings.state import USER, read_shared_status
+from starling.tools.lib.settings.state import USER, read_settings, read_shared_status
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at, field
 
@@ -26,12 +27,12 @@ RULES = (
 
 @pytest.mark.parametrize("kind", ["redis-7.0", "redis-8.8", "valkey-9.1"])
 def test_other_servers_raise_no_false_alarm(server, kind):
-    ours, theirs = both = server(kind="starling"), server("--repl-diskless-sync-delay", "5", kind=kind)
+    _, theirs = both = server(kind="starling"), server("--repl-diskless-sync-delay", "5", kind=kind)
     for client in both:
         client.call("CONFIG", "SET", "repl-ping-replica-period", 9, "notify-keyspace-events", "KEnmg$")
         client.call("FUNCTION", "LOAD", LIBRARY)
         client.call_all([("ACL", "SETUSER", index, *each.split()) for index, each in enumerate(RULES)])
-    assert differences(both, {ours.address, theirs.address}) == []
+    assert [*drift([read_settings(each, with_libraries=True) for each in both])] == []
     theirs.call_all([("ACL", "SETUSER", 1, "-set"), ("CONFIG", "SET", "repl-backlog-size", "2mb")])
     named = [line.split(" differs")[0] for line in differences(both)]
     assert named == ["[WARNING] repl-backlog-size", "[WARNING] user 1"]

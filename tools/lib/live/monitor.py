@@ -17,8 +17,6 @@ from starling.tools.lib.client.connection import (
     LoadingError,
     ServerError,
     info,
-    key_count,
-    parse_fields,
     show,
 )
 from starling.tools.lib.client.refusals import hidden_cluster
@@ -88,11 +86,6 @@ class NodeStatus:
     @property
     def is_unsharded(self) -> bool:
         return self.fields.get("cluster_unsharded") == "1"
-
-    @property
-    def keys(self) -> int:
-        """The number of keys in all databases."""
-        return key_count(self.fields)
 
 
 def _read_status(node: NodeStatus, client: Client, view: list[Member]) -> AutopilotStatus:
@@ -278,7 +271,7 @@ class ClusterMonitor:
     def _read_report(self, node: NodeStatus, client: Client) -> NodeReport:
         if self.is_standalone:
             try:
-                return NodeReport(parse_fields(client.text("INFO").splitlines()))
+                return NodeReport(info(client))
             except ServerError as error:
                 return NodeReport(refusal=error.reply)
         last = node.report or NodeReport()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from starling.tools.lib.client.connection import Address, show
+from starling.tools.lib.client.connection import Address, key_count, show
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.lib.nodes.index_usage import IndexUsage, index_usage
 from starling.tools.lib.nodes.topology import Member
@@ -76,7 +76,7 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         primary=monitor.announced(primary) if primary else None,
         state=monitor.state(member),
         slots=len(member.slots) if member.is_primary and not member.is_standalone else None,
-        keys=node.keys if answers else None,
+        keys=key_count(node.fields) if answers else None,
         memory_bytes=node.number("used_memory") if answers else None,
         requests=node.requests.per_second if answers else None,
         lag_bytes=lag_bytes,

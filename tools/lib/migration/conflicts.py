@@ -70,7 +70,6 @@ class ConflictError(AdminError):
             f"after ASKING, then run `starling fix {show(entry)} --on-conflict keep-owner` or "
             "`--on-conflict keep-importer`"
         )
-        self.conflicts = list(conflicts)
 
 
 def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, Any] | None:

@@ -13,6 +13,7 @@ until a round finds nothing to do. Atomic migrations need no repair, and are lef
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from itertools import combinations, islice
 
 from starling.tools.lib.autopilot.manual_changes import AutopilotInfo
@@ -78,7 +79,7 @@ class _Repair:
         self._cluster = cluster
         self._transfer = transfer
         self._progress = progress
-        self._report = report
+        self._report_once = cache(report)  # Rounds and retries repeat their steps.
         self._given_up = given_up
         self._watched: set[int] = set()
         """Every slot that this repair has seen MIGRATING or IMPORTING, or unowned with keys on several nodes.
@@ -87,7 +88,6 @@ class _Repair:
         self.assigned: set[int] = set()
         """The unowned slots that this repair has given an owner."""
         self._successors: dict[str, str] = {}
-        self._reported: set[str] = set()
 
     def run(self) -> None:
         for _ in range(_ROUNDS_MIN + len(self._cluster.primaries)):
@@ -95,11 +95,6 @@ class _Repair:
                 return
             self._cluster.reload()
         raise UnstableClusterError("slots keep being opened: is another tool moving slots?")
-
-    def _report_once(self, text: str) -> None:
-        if text not in self._reported:
-            self._reported.add(text)
-            self._report(text)
 
     def _round(self) -> bool:
         """Runs one pass of the repair, and returns whether there was anything to repair.

@@ -96,9 +96,9 @@ def move_slots(
     message names the slots and how to continue. Raises AdminError if `starling fix` is running.
     """
     with exclusive_operation(cluster, "move"):
-        _Mover(cluster, progress, Transfer(cluster, progress, batch), moves, pace or Pace()).run(
-            method, report
-        )
+        mover = _Mover(cluster, progress, Transfer(cluster, progress, batch), moves, pace or Pace())
+        for route, route_moves in groupby(moves, lambda one: (one.source_id, one.target_id)):
+            mover.move_route([move.slot for move in route_moves], *route, method, report)
 
 
 class _Mover:
@@ -122,10 +122,6 @@ class _Mover:
         self._opened: set[int] = set()
         """The slots whose migration this process has begun, by either method."""
 
-    def run(self, method: Method, report: Callable[[str], None]) -> None:
-        for route, route_moves in groupby(self._moves, lambda one: (one.source_id, one.target_id)):
-            self._move_route([move.slot for move in route_moves], *route, method, report)
-
     def _limits_bandwidth(self, source_id: str) -> bool:
         """Returns whether a source enforces the bandwidth limit of its atomic migrations by itself."""
         with suppress(AdminError):  # If it has failed, pausing is right for any successor.
@@ -139,7 +135,7 @@ class _Mover:
                 return int(fields.get("maxmemory", 0))
         return 0
 
-    def _move_route(
+    def move_route(
         self, slots: list[int], source_id: str, target_id: str, method: Method, report: Callable[[str], None]
     ) -> None:
         is_atomic = method is not Method.KEYS

@@ -76,18 +76,14 @@ class Changes:
     @cached_property
     def client(self) -> Client:
         """The connection to one member's own port."""
-        client = Client(self._entry, self._access)
-        self._opened.callback(client.close)
+        client = self._opened.enter_context(closing(Client(self._entry, self._access)))
         if (address := member_address(client, self._access)) != self._entry:
-            client = Client(address, self._access)
-            self._opened.callback(client.close)
+            client = self._opened.enter_context(closing(Client(address, self._access)))
         return client
 
     @cached_property
     def servers(self) -> Servers:
-        found = Servers(self.client, self._access)
-        self._opened.callback(found.close)
-        return found
+        return self._opened.enter_context(closing(Servers(self.client, self._access)))
 
     @cached_property
     def unshared(self) -> str:
