@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from statistics import geometric_mean
@@ -58,9 +59,14 @@ def _ratios(rows: Sequence[Row]) -> dict[str, float]:
     return {row.id: ratio for row in rows if (ratio := row.ratio())}
 
 
+def _costs(rows: Sequence[Row], suffix: str = "") -> dict[str, float]:
+    """Returns how many times worse Starling is than the better peer, in the rows with that end of the ID."""
+    return {row: 1 / ratio for row, ratio in _ratios(rows).items() if row.endswith(suffix)}
+
+
 def headlines(results: Results) -> list[Headline]:
     """Returns the figures that sum up the rows that were measured."""
-    found = _peer_headlines(results)
+    found = list(_peer_headlines(results))
     for each in _peer_headlines({name: list(map(_against_baseline, rows)) for name, rows in results.items()}):
         if each.id.endswith("-mean"):
             limits = (1 - _REGRESSION, None) if each.at_least else (None, 1 + _REGRESSION)
@@ -76,36 +82,32 @@ def _against_baseline(row: Row) -> Row:
     return replace(row, rounds=[{names[of]: each[of] for of in names if of in each} for each in row.rounds])
 
 
-def _peer_headlines(results: Results) -> list[Headline]:
-    ratios = {name: _ratios(rows) for name, rows in results.items()}
-    found = [
-        *_deployed_headlines(results.get("deployed", ())),
-        *_command_headlines(ratios.get("commands", {})),
-    ]
+def _peer_headlines(results: Results) -> Iterator[Headline]:
+    rows = defaultdict(tuple, results)
+    yield from _deployed_headlines(rows["deployed"])
+    yield from _command_headlines(_ratios(rows["commands"]))
     for name, target in (("mixes", 1.0), ("lua", 0.7)):
-        found += [Headline(row, f"speed, {row}", each, target) for row, each in ratios.get(name, {}).items()]
-    if calls := {row: 1 / each for row, each in ratios.get("library", {}).items()}:
-        found.append(_highest("library-worst", "times the CPU time, worst", calls, 3.0))
-    found += _production_headlines(ratios.get("production", {}))
-    if memory := {row: 1 / each for row, each in ratios.get("shapes", {}).items()}:
+        yield from (Headline(row, f"speed, {row}", each, target) for row, each in _ratios(rows[name]).items())
+    yield from _highest("library-worst", "times the CPU time, worst", _costs(rows["library"]), 3.0)
+    yield from _production_headlines(_ratios(rows["production"]))
+    if memory := _costs(rows["shapes"]):
         mean = geometric_mean(memory.values())
-        found.append(Headline("memory-mean", "times the memory, geometric mean", mean, at_most=1.1))
-        found.append(_highest("memory-worst", "times the memory, worst", memory, 1.3))
-    found += _aged_headlines(results.get("aged", ()))
-    found += _wait_headlines(results.get("waits", ()))
+        yield Headline("memory-mean", "times the memory, geometric mean", mean, at_most=1.1)
+    yield from _highest("memory-worst", "times the memory, worst", memory, 1.3)
+    yield from _aged_headlines(rows["aged"])
+    yield from _wait_headlines(rows["waits"])
     for name, what in ((CPU, "CPU time"), (PEAK, "peak memory")):
-        if costs := {row: 1 / each for row, each in ratios.get("large", {}).items() if row.endswith(name)}:
-            found.append(_highest(f"large-{name}-worst", f"times the {what}, worst", costs, 2.0))
-    if excess := {row: 1 / each for row, each in ratios.get("growth", {}).items()}:
-        found.append(_highest("growth-worst", "times the peers' growth, worst", excess, 2.0))
-    found += _empty_headlines(results.get("empty", ()))
-    found += _json_headlines(results.get("json", ()))
-    found += _search_headlines(results.get("search", ()))
-    found += _shard_headlines(results.get("sharded-search", ()))
-    found += _instruction_headlines(results.get("instructions", ()))
-    if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
-        found.append(_highest("flat-worst", "growth, worst", growth, None))
-    return found
+        yield from _highest(
+            f"large-{name}-worst", f"times the {what}, worst", _costs(rows["large"], name), 2.0
+        )
+    yield from _highest("growth-worst", "times the peers' growth, worst", _costs(rows["growth"]), 2.0)
+    yield from _empty_headlines(rows["empty"])
+    yield from _json_headlines(rows["json"])
+    yield from _search_headlines(rows["search"])
+    yield from _shard_headlines(rows["sharded-search"])
+    yield from _instruction_headlines(rows["instructions"])
+    growth = {row.id: each for row in rows["flat"] if (each := row.value(STARLING.name))}
+    yield from _highest("flat-worst", "growth, worst", growth, None)
 
 
 def _values(rows: Sequence[Row], server: str) -> dict[str, float]:
@@ -113,13 +115,11 @@ def _values(rows: Sequence[Row], server: str) -> dict[str, float]:
 
 
 def _aged_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
-    if resident := {row: 1 / each for row, each in _ratios(rows).items()}:
-        yield _highest("aged-worst", "times the memory, worst", resident, 1.3)
+    yield from _highest("aged-worst", "times the memory, worst", _costs(rows), 1.3)
     rows = [row for row in rows if row.id.endswith(ERROR)]
-    if errors := _values(rows, STARLING.name):
-        yield _highest("used-memory-worst", "% error of used_memory, worst", errors, 5 if IS_COMPILED else 25)
-    if errors := _values(rows, PURE_PYTHON.name):
-        yield _highest("used-memory-pure-python-worst", "% error in pure Python, worst", errors, 25)
+    ours, pure = _values(rows, STARLING.name), _values(rows, PURE_PYTHON.name)
+    yield from _highest("used-memory-worst", "% error of used_memory, worst", ours, 5 if IS_COMPILED else 25)
+    yield from _highest("used-memory-pure-python-worst", "% error in pure Python, worst", pure, 25)
 
 
 def _wait_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -129,8 +129,7 @@ def _wait_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     for row, ratio in _ratios(rows).items():
         if row not in short:
             yield Headline(row, f"times the wait, {row} ({waits_ms[row]:.1f} ms)", 1 / ratio, at_most=1.5)
-    if short:
-        yield _highest("wait-short", f"ms, longest of {len(short)} short waits", short, _SHORT_WAIT_MS)
+    yield from _highest("wait-short", f"ms, longest of {len(short)} short waits", short, _SHORT_WAIT_MS)
 
 
 def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -145,20 +144,18 @@ def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
 
 
 def _json_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
-    left = _ratios(rows)
+    left = _costs(rows)
     for name, pattern, title, at_most in (
         ("whole", "*:whole", "times the CPU time, whole", 1.0),
         ("memory", "json.memory", "times the memory", 0.7),
         ("path", "*", "times the CPU time, paths", 1.5),
     ):
-        if costs := {row: 1 / left.pop(row) for row in list(left) if matches(row, pattern)}:
-            yield _highest(f"json-{name}-worst", f"{title}, worst", costs, at_most)
+        costs = {row: left.pop(row) for row in list(left) if matches(row, pattern)}
+        yield from _highest(f"json-{name}-worst", f"{title}, worst", costs, at_most)
     ours = _values(rows, STARLING.name)
     pairs = [(f"{COUNTER}:{small}", f"{COUNTER}:{large}") for small, large in TENFOLD.items()]
-    if growth := {
-        large: ours[large] / ours[small] for small, large in pairs if ours.get(small) and large in ours
-    }:
-        yield _highest("json-growth-worst", "growth at ten times the size, worst", growth, 2.0)
+    growth = {large: ours[large] / ours[small] for small, large in pairs if ours.get(small) and large in ours}
+    yield from _highest("json-growth-worst", "growth at ten times the size, worst", growth, 2.0)
 
 
 _SEARCH_QUERIES = r"search\.(tag|range|text|sorted|aggregate|flat-(knn|filtered|user)).*:100k"
@@ -170,6 +167,7 @@ _SEARCH_TARGETS = {
 
 
 def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    costs = _costs(rows)
     for name, pattern, title, at_most in (
         ("query", "(tag|range|text|sorted)[-:]", "CPU time, queries", 1.5),
         ("write", "write", "CPU time, writes", 1.5),
@@ -178,11 +176,8 @@ def _search_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         ("hnsw", "hnsw-knn:25k", "CPU time, HNSW", 1.0),
         ("build", "hnsw-build", "CPU time, builds", 0.1),
     ):
-        if costs := {
-            row: 1 / each for row, each in _ratios(rows).items() if re.match(f"search.{pattern}", row)
-        }:
-            yield _highest(f"search-{name}-worst", f"times the {title}", costs, at_most)
-    costs = {row: 1 / each for row, each in _ratios(rows).items()}
+        some = {row: cost for row, cost in costs.items() if re.match(f"search.{pattern}", row)}
+        yield from _highest(f"search-{name}-worst", f"times the {title}", some, at_most)
     for name, at_most in _SEARCH_TARGETS.items():
         if cost := costs.get(row := f"search.{name}:100k"):
             yield Headline(row, f"times the CPU time, {name}", cost, at_most=at_most)
@@ -205,7 +200,7 @@ def _instruction_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     for row in rows:
         if matches(row.id, "instructions:aof:*:executed"):
             yield from _against_redis(row, 1.15)
-    if costs := [1 / each for row, each in _ratios(rows).items() if row.endswith(":executed")]:
+    if costs := _costs(rows, ":executed").values():
         title = f"times the instructions, geometric mean of {len(costs)} rows"
         yield Headline("instructions-mean", title, geometric_mean(costs))
 
@@ -215,9 +210,10 @@ def _against_redis(row: Row, at_most: float) -> Iterator[Headline]:
         yield Headline(row.id, f"times Redis's, {row.id}", ours / redis, at_most=at_most)
 
 
-def _highest(name: str, title: str, values: dict[str, float], at_most: float | None) -> Headline:
-    row = max(values, key=values.__getitem__)
-    return Headline(name, title, values[row], at_most=at_most, row=row)
+def _highest(name: str, title: str, values: dict[str, float], at_most: float | None) -> Iterator[Headline]:
+    if values:
+        row = max(values, key=values.__getitem__)
+        yield Headline(name, title, values[row], at_most=at_most, row=row)
 
 
 def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -230,7 +226,7 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
     if costs := {row: 1 / each for row, each in direct.items() if row.endswith(":primary-cpu")}:
         title = f"times the primary's CPU time, geometric mean of {len(costs)} rows"
         yield Headline("primary-cpu-mean", title, geometric_mean(costs.values()), at_most=1.0)
-        yield _highest("primary-cpu-worst", "times the primary's CPU time, worst", costs, 1.2)
+        yield from _highest("primary-cpu-worst", "times the primary's CPU time, worst", costs, 1.2)
     for row in (AOF_SIZE, STANDALONE_AOF_SIZE):
         if row in direct:
             yield Headline(row, f"times the size, {row}", 1 / direct[row], at_most=1.4)
