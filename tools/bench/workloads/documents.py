@@ -5,16 +5,14 @@ A row's ID ends with the size of its documents. `Dataset.document()` defines the
 
 from __future__ import annotations
 
-from contextlib import closing
 from dataclasses import replace
 
 from starling.tools.bench.harness.peers import with_modules_server
-from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.results import Plan, Rows
 from starling.tools.bench.workloads.cases import Case, on
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset
-from starling.tools.bench.workloads.shapes import UNIT, per_item
-from starling.tools.bench.workloads.targets import fresh_targets
+from starling.tools.bench.workloads.shapes import measure_shapes
 
 COUNTER = "json.numincrby"
 TENFOLD = {"200b": "2kb", "1kb": "10kb", "10kb": "100kb", "100kb": "1mb"}
@@ -115,8 +113,6 @@ def run_documents(plan: Plan) -> Rows:
     """Measures the selected rows. Those of memory have 50 MB of text if `plan.keys` is a million."""
     plan = replace(plan, programs=with_modules_server(plan.programs))
     yield from run_cases(plan, CASES)
-    selected = {row_id: data for row_id, data in _SHAPES.items() if plan.selects(row_id)}
-    with closing(fresh_targets(plan.programs, len(selected))) as started:
-        for (row_id, data), targets in zip(selected.items(), started, strict=True):
-            found = per_item(targets, replace(data, keys=max(plan.keys * 3 // 10 // data.size, 1)))
-            yield row_of(row_id, UNIT, {name: each * data.size for name, each in found.items()})
+    items = plan.keys * 3 // 10
+    sized = {row_id: replace(data, keys=max(items // data.size, 1)) for row_id, data in _SHAPES.items()}
+    yield from measure_shapes(plan, sized, per_key=True)

@@ -5,16 +5,14 @@ A row's ID ends with the number of items in each filter, which is half of its ca
 
 from __future__ import annotations
 
-from contextlib import closing
 from dataclasses import replace
 
 from starling.tools.bench.harness.peers import with_modules_server
-from starling.tools.bench.harness.results import Plan, Rows, row_of
+from starling.tools.bench.harness.results import Plan, Rows
 from starling.tools.bench.workloads.cases import Case, on, repeated
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset
-from starling.tools.bench.workloads.shapes import UNIT, per_item
-from starling.tools.bench.workloads.targets import fresh_targets
+from starling.tools.bench.workloads.shapes import measure_shapes
 
 _SMALL = {"50": Dataset("bloom", 5000, 50)}
 _SIZES = _SMALL | {"50k": Dataset("bloom", 10, 50_000)}
@@ -53,8 +51,6 @@ def run_filters(plan: Plan) -> Rows:
     """Measures the selected rows. Those of memory have five times `plan.keys` items."""
     plan = replace(plan, programs=with_modules_server(plan.programs))
     yield from run_cases(plan, CASES)
-    selected = {row_id: data for row_id, data in _SHAPES.items() if plan.selects(row_id)}
-    with closing(fresh_targets(plan.programs, len(selected))) as started:
-        for (row_id, data), targets in zip(selected.items(), started, strict=True):
-            found = per_item(targets, replace(data, keys=max(plan.keys * 5 // data.size, 1)))
-            yield row_of(row_id, UNIT, {name: each * data.size for name, each in found.items()})
+    items = plan.keys * 5
+    sized = {row_id: replace(data, keys=max(items // data.size, 1)) for row_id, data in _SHAPES.items()}
+    yield from measure_shapes(plan, sized, per_key=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import cache
@@ -49,11 +49,16 @@ def shapes(largest: int) -> dict[str, Dataset]:
 
 
 def run_shapes(plan: Plan) -> Rows:
+    return measure_shapes(plan, shapes(plan.keys))
+
+
+def measure_shapes(plan: Plan, datasets: Mapping[str, Dataset], *, per_key: bool = False) -> Rows:
     """Measures each selected shape once, on new servers, since a used one would reuse freed memory."""
-    selected = {row_id: data for row_id, data in shapes(plan.keys).items() if plan.selects(row_id)}
+    selected = {row_id: data for row_id, data in datasets.items() if plan.selects(row_id)}
     with closing(fresh_targets(plan.programs, len(selected))) as started:
         for (row_id, data), targets in zip(selected.items(), started, strict=True):
-            yield row_of(row_id, UNIT, per_item(targets, data))
+            items = data.size if per_key else 1
+            yield row_of(row_id, UNIT, {name: each * items for name, each in per_item(targets, data).items()})
 
 
 def per_item(targets: Sequence[Target], data: Dataset) -> dict[str, float]:
