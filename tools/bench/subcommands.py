@@ -182,7 +182,7 @@ def bench(
         raise typer.BadParameter("--keys 0 leaves out every section that --only selects")
     if profiles is not None and "instructions" not in names:
         raise typer.BadParameter("--profiles applies only to the instructions section")
-    report = _ignore if as_json else say
+    report: Callable[[str], None] = (lambda _: None) if as_json else say
     pure_python = [PURE_PYTHON] if interpreted and IS_COMPILED else []
     if names[0] in WORKLOADS:
         if write is not None and rows:
@@ -233,10 +233,6 @@ def _run_sections(
                 page.write_section(write, described, records, [each.title for each in SECTIONS.values()])
                 page.draw(write)
     return {"machine": machine(plan.peers, for_json=True), "sections": readings}
-
-
-def _ignore(line: str) -> None:
-    """Discards a line of the results table. It replaces printing when the output is JSON."""
 
 
 def _measure(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import platform
 import re
@@ -26,7 +27,7 @@ class Section:
 
     title: str
     run: Callable[[Plan], Rows]
-    limit_s: float
+    limit_s: float = math.inf
     is_optional: bool = False
 
 

@@ -26,12 +26,8 @@ _GIVE_UP_S = 90
 _POLL_S = 0.01
 
 
-def _crash(machines: Sequence[Machine]) -> None:
-    os.kill(machines[0].nodes[0].pid, signal.SIGKILL)
-
-
-def _hang(machines: Sequence[Machine]) -> None:
-    os.kill(machines[0].nodes[0].pid, signal.SIGSTOP)
+def _signal(number: int, machines: Sequence[Machine]) -> None:
+    os.kill(machines[0].nodes[0].pid, number)
 
 
 def _fill_disk(machines: Sequence[Machine]) -> None:
@@ -57,8 +53,8 @@ def _cut_power(machines: Sequence[Machine]) -> None:
 
 
 FAULTS: dict[str, Callable[[Sequence[Machine]], None]] = {
-    "crash": _crash,
-    "hang": _hang,
+    "crash": partial(_signal, signal.SIGKILL),
+    "hang": partial(_signal, signal.SIGSTOP),
     "stuck script": _run_stuck_script,
     "power cut": _cut_power,
     "full disk": _fill_disk,

@@ -5,7 +5,6 @@ They have no time limit, because a geometric mean of only some rows would mislea
 
 from __future__ import annotations
 
-import math
 from functools import partial
 
 from starling.tools.bench.harness.run import Section
@@ -28,31 +27,25 @@ from starling.tools.bench.workloads.sharded_search import run_sharded_search, sh
 from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
-    "deployed": Section("Three nodes with an AOF, without pipelining", run_deployed, math.inf),
-    "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS), math.inf),
-    "lua": Section("CPU time per script call", partial(run_cases, cases=SCRIPTS), math.inf),
-    "library": Section(
-        "CPU time of 200 calls of a Lua function", partial(run_cases, cases=LIBRARY), math.inf
-    ),
-    "mixes": Section("CPU time per request in application mixes", partial(run_cases, cases=MIXES), math.inf),
-    "production": Section("CPU time under production settings", run_production, math.inf),
-    "shapes": Section("Memory per item", run_shapes, math.inf),
-    "aged": Section("Memory of aged data", run_aged, math.inf),
-    "waits": Section("Waits of a GET during heavy work", run_waits, math.inf),
-    "large": Section("Single large commands", run_large, math.inf),
-    "growth": Section("Growth of a command's cost with ten times the data", run_growth, math.inf),
-    "empty": Section("An empty node", run_empty, math.inf),
+    "deployed": Section("Three nodes with an AOF, without pipelining", run_deployed),
+    "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS)),
+    "lua": Section("CPU time per script call", partial(run_cases, cases=SCRIPTS)),
+    "library": Section("CPU time of 200 calls of a Lua function", partial(run_cases, cases=LIBRARY)),
+    "mixes": Section("CPU time per request in application mixes", partial(run_cases, cases=MIXES)),
+    "production": Section("CPU time under production settings", run_production),
+    "shapes": Section("Memory per item", run_shapes),
+    "aged": Section("Memory of aged data", run_aged),
+    "waits": Section("Waits of a GET during heavy work", run_waits),
+    "large": Section("Single large commands", run_large),
+    "growth": Section("Growth of a command's cost with ten times the data", run_growth),
+    "empty": Section("An empty node", run_empty),
     # These run only if they are named. They need a Redis with modules, several gigabytes, or Valgrind.
-    "json": Section("JSON documents", run_documents, math.inf, is_optional=True),
-    "bloom": Section("Bloom filters", run_filters, math.inf, is_optional=True),
-    "search": Section("Search", run_search, math.inf, is_optional=True),
-    "sharded-search": Section("Search across shards", run_sharded_search, math.inf, is_optional=True),
-    "flat": Section(
-        "Growth of the cost per item with the size of the data", run_flatness, math.inf, is_optional=True
-    ),
-    "instructions": Section(
-        "Instructions and cache misses per request", run_instructions, math.inf, is_optional=True
-    ),
+    "json": Section("JSON documents", run_documents, is_optional=True),
+    "bloom": Section("Bloom filters", run_filters, is_optional=True),
+    "search": Section("Search", run_search, is_optional=True),
+    "sharded-search": Section("Search across shards", run_sharded_search, is_optional=True),
+    "flat": Section("Growth of the cost per item with the size of the data", run_flatness, is_optional=True),
+    "instructions": Section("Instructions and cache misses per request", run_instructions, is_optional=True),
 }
 
 

@@ -18,7 +18,7 @@ from starling.tools.bench.sections.conditions import open_tls_port
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Connection
 from starling.tools.bench.workloads.cpu import UNIT, Player, measure
-from starling.tools.bench.workloads.datasets import Dataset, Request
+from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.targets import (
     CONNECTIONS,
@@ -51,8 +51,6 @@ class Condition:
     """The arguments of CONFIG SET."""
     rules: str = ""
     """The ACL rules of the clients' user. Without any, they are the default user."""
-    greeting: tuple[Request, ...] = ()
-    """What each connection sends first, after AUTH."""
     tls: bool = False
     replica: bool = False
     slot_stats: bool = False
@@ -121,11 +119,11 @@ def production_ids() -> list[str]:
     return [*(case.id for condition in CONDITIONS for case in condition.cases()), *_OTHER_ROWS]
 
 
-def run_production(plan: Plan, conditions: Sequence[Condition] = CONDITIONS) -> Rows:
+def run_production(plan: Plan) -> Rows:
     """Measures the selected rows. Each condition gets new servers."""
     jobs: list[Callable[[Sequence[Target], ExitStack], Rows]] = [
         partial(_run_condition, plan, condition)
-        for condition in conditions
+        for condition in CONDITIONS
         if any(plan.selects(case.id) for case in condition.cases())
     ]
     jobs += [partial(run, plan, row_id) for row_id, run in _OTHER_ROWS.items() if plan.selects(row_id)]
@@ -146,7 +144,7 @@ def _run_condition(plan: Plan, condition: Condition, targets: Sequence[Target], 
 
 def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
     """Configures an empty server, and opens the connections for its timed requests."""
-    server, greeting = target.server, condition.greeting
+    server = target.server
     if condition.config:
         server.client.call("CONFIG", "SET", *condition.config)
         wait_until("the first AOF to be written", partial(aof_rewrite, server.client), WAIT_TIMEOUT_S)
@@ -156,7 +154,6 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
         server.client.call("CONFIG", "SET", "cluster-slot-stats-enabled", metrics)
     if condition.rules:
         server.client.call("ACL", "SETUSER", _USER[0], "on", b">" + _USER[1], *condition.rules.split())
-        greeting = ((b"AUTH", *_USER), *greeting)
     if condition.replica:
         start_replica(server, stack)
     port, context = server.port, None
@@ -165,6 +162,7 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
         context = files.context()
         # Otherwise the system's OpenSSL config would choose the curve, and with it the cost of a handshake.
         context.set_ecdh_curve("prime256v1")
+    greeting = [(b"AUTH", *_USER)] if condition.rules else []
     target.timed_connections = [
         stack.enter_context(closing(Connection(port, context, greeting, condition.lifetime, age)))
         for age in range(condition.connections)
