@@ -127,10 +127,7 @@ def progress(items: Iterable[_Item], total: int, what: str) -> Iterator[_Item]:
     """Yields the items while showing a progress bar on stderr."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
-        task = bar.add_task(what, total=total)
-        for item in items:
-            yield item
-            bar.advance(task)
+        yield from bar.track(items, total, description=what)
 
 
 @app.callback(invoke_without_command=True)
@@ -188,7 +185,7 @@ def sim(
     cases = [replace(case, seed=seed + number) for number in range(seeds)]
     outcomes = list(progress(measured(scenario, cases), seeds, scenario))
     if plot is not None:
-        save_plot(plot, {f"{scenario}, {nodes} nodes": outcomes})
+        save_plot(plot, f"{scenario}, {nodes} nodes", outcomes)
     if as_json:
         typer.echo(json.dumps([_outcome_json(outcome) for outcome in outcomes]))
     else:
@@ -222,7 +219,7 @@ def faults(
     replay. Exits with 1 if any seed fails.
     """
     jobs = range(seed, seed + seeds)
-    results = progress(run_jobs(try_seed, jobs, workers=workers or None), seeds, "faults")
+    results = progress(run_jobs(try_seed, jobs, workers=workers), seeds, "faults")
     found = [broken for broken in results if broken is not None]
     if as_json:
         _exit_with_json(found, seeds=seeds)
@@ -437,7 +434,7 @@ def _search(
     as_json: bool,
 ) -> tuple[list[_Outcome], list[_Outcome]]:
     """Runs the seeds and, except for JSON, prints the failures. Returns all outcomes, and the failed ones."""
-    results, found = run_jobs(work, seeds, workers=workers or None), []
+    results, found = run_jobs(work, seeds, workers=workers), []
     for outcome in results if brief and not as_json else progress(results, len(seeds), name):
         found.append(outcome)
         if outcome.is_broken and brief and not as_json:
@@ -498,7 +495,7 @@ def power_cuts(
     """
     _reject_unknown(appendfsync, POLICIES, "--appendfsync")
     jobs = [(number, policy) for policy in appendfsync or POLICIES for number in range(seed, seed + seeds)]
-    found = list(progress(run_jobs(try_power_cuts, jobs, workers=workers or None), len(jobs), "power cuts"))
+    found = list(progress(run_jobs(try_power_cuts, jobs, workers=workers), len(jobs), "power cuts"))
     broken = sorted((each for each in found if each.broken), key=lambda each: (each.policy, each.seed))
     if as_json:
         typer.echo(json.dumps([asdict(outcome) for outcome in found]))
@@ -507,10 +504,8 @@ def power_cuts(
             say(f"{outcome.policy}, seed {outcome.seed}: {outcome.broken}")
         for policy in appendfsync or POLICIES:
             of_policy = [outcome for outcome in found if outcome.policy == policy]
-            acknowledged, lost = (
-                sum(each.acknowledged for each in of_policy),
-                sum(each.lost for each in of_policy),
-            )
+            acknowledged = sum(each.acknowledged for each in of_policy)
+            lost = sum(each.lost for each in of_policy)
             failed = sum(bool(each.broken) for each in of_policy)
             say(
                 f"{policy}: {len(of_policy)} seeds, {acknowledged} writes acknowledged, {lost} lost; "
@@ -588,7 +583,7 @@ def figures(
     if plots is not None:
         for result in found:
             name = result.goal.measure
-            save_plot(plots / f"gossip-{name}-{result.nodes}.png", {name: result.outcomes})
+            save_plot(plots / f"gossip-{name}-{result.nodes}.png", name, result.outcomes)
     if as_json:
         typer.echo(json.dumps([_result_json(result) for result in found]))
     else:

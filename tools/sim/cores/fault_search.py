@@ -246,7 +246,7 @@ def try_seed(seed: int, *, shortest: bool = True) -> SeedFailure | None:
     if found is None:
         return None
     if shortest:
-        plan.faults = _shrink(plan, plan.faults, _kind(found[0]))
+        plan.faults = _shrink(plan, _kind(found[0]))
         found = run_checked(plan.script()) or found
     reason, log = found
     return SeedFailure(seed, reason, tuple(plan.script()), tuple(log))
@@ -257,9 +257,9 @@ def _kind(reason: str) -> list[str]:
     return [word for word in reason.split() if word.isalpha()]
 
 
-def _shrink(plan: Plan, faults: list[str], kind: list[str]) -> list[str]:
+def _shrink(plan: Plan, kind: list[str]) -> list[str]:
     """Returns fewer faults that still cause this kind of failure, by removing halves, then quarters."""
-    size = len(faults) // 2
+    faults, size = plan.faults, len(plan.faults) // 2
     while size:
         at = 0
         while at < len(faults):

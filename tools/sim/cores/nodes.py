@@ -8,9 +8,7 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.admin_commands import AdminCommand
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import (
-    Address,
-)
+from starling.cluster.core.effects import Address
 from starling.protocol.gossip.messages import Message
 from starling.tools.sim.cores.network import LinkConditions
 from starling.tools.sim.cores.simulation import BusSimulation

@@ -13,5 +13,6 @@ OUTCOMES = [
 
 def test_a_plot_is_a_png(tmp_path: Path) -> None:
     path = tmp_path / "one.png"
-    save(path, {"ours": OUTCOMES, "idle": [Outcome(Case(), {}, [], {"ping": 5}, {"ping": 1})]})
-    assert path.read_bytes().startswith(b"\x89PNG\r\n\x1a\n")
+    for outcomes in (OUTCOMES, [Outcome(Case(), {}, [], {"ping": 5}, {"ping": 1})]):
+        save(path, "ours", outcomes)
+        assert path.read_bytes().startswith(b"\x89PNG\r\n\x1a\n")
