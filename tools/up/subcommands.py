@@ -380,9 +380,7 @@ def _layout(
         raise AdminError(f"{count} nodes are too many: only ports {first} to {LAST} can be used")
     if kept is None:
         if port is None:
-            first, reason = first_free(first, count)
-            if reason:
-                say(f"{reason}. Using ports {first} to {first + count - 1} instead")
+            first = first_free(first, count, say)
         return Layout(first, primaries, replicas, _NEW_CLUSTER_OPTIONS, tls)
     for name, value in {"port": port, "tls": tls or None}.items():
         if value is not None and value != getattr(kept, name):

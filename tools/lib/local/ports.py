@@ -9,6 +9,7 @@ import os
 import random
 import socket
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from threading import Lock
 
@@ -64,8 +65,10 @@ def _is_listening(port: int) -> bool:
         return False
 
 
-def first_free(port: int, count: int) -> tuple[int, str]:
-    """Returns the first of `count` consecutive free ports, and why it is not `port` if those are taken.
+def first_free(
+    port: int, count: int, report: Callable[[str], None], require: Callable[[int], None] = require_free
+) -> int:
+    """Returns the first of `count` consecutive ports that `require` accepts, and reports if it is not `port`.
 
     It searches upward in steps of 100, which keeps the ports easy to remember. Raises AdminError if there are
     none.
@@ -74,11 +77,13 @@ def first_free(port: int, count: int) -> tuple[int, str]:
     for first in range(port, LAST + 2 - count, 100):
         try:
             for each in range(first, first + count):
-                require_free(each)
+                require(each)
         except AdminError as error:
             reason = reason or str(error)
         else:
-            return first, reason
+            if reason:
+                report(f"{reason}. Using ports {first} to {first + count - 1} instead")
+            return first
     raise AdminError(f"there are no {count} consecutive free ports from {port} on: {reason}")
 
 

@@ -240,7 +240,5 @@ def _refusal(node_dir: NodeDir, pid: int) -> str:
 
 def _reap(pid: int) -> None:
     """Reaps the process if it is our child, which would otherwise remain a zombie."""
-    try:
+    with suppress(ChildProcessError):
         os.waitpid(pid, os.WNOHANG)
-    except ChildProcessError:
-        return

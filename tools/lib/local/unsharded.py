@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from starling.tools.lib.client.connection import Access, Address, Client, show
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.local.ports import BUS_OFFSET, LAST, require_unused
+from starling.tools.lib.local.ports import BUS_OFFSET, LAST, first_free, require_unused
 
 REPLICAS_MIN = 2
 """With fewer, the survivors of a failure are no majority."""
@@ -93,18 +93,7 @@ def choose_ports(
 
 
 def _first_unused(name: str, usual: int, count: int, taken: set[int], report: Callable[[str], None]) -> int:
-    reason = ""
-    for first in range(usual, LAST, 100):
-        try:
-            for port in range(first, first + count):
-                reserve(port, name, set(taken))
-        except AdminError as error:
-            reason = reason or str(error)
-        else:
-            if reason:
-                report(f"{reason}. Using ports {first} to {first + count - 1} instead")
-            return first
-    raise AdminError(f"there are no {count} consecutive free ports from {usual} on: {reason}")
+    return first_free(usual, count, report, lambda port: reserve(port, name, set(taken)))
 
 
 def reserve(port: int, name: str, taken: set[int]) -> None:
