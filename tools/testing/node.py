@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import count
 from pathlib import Path
 from threading import Thread
 
@@ -269,7 +270,5 @@ class Node:
 
 def key_in(slots: frozenset[int]) -> str:
     """Returns a key for test writes that hashes to one of these slots and is unlikely to be in use."""
-    number = 0
-    while key_slot(b"starling:probe:%d" % number) not in slots:
-        number += 1
-    return f"starling:probe:{number}"
+    keys = (f"starling:probe:{number}" for number in count())
+    return next(key for key in keys if key_slot(key.encode()) in slots)

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from itertools import count
+from itertools import count, islice
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
@@ -228,14 +228,8 @@ class Writes:
 
 
 def _keys_in(slots: frozenset[int], name: str) -> list[str]:
-    found: list[str] = []
-    number = 0
-    while len(found) < min(KEYS, len(slots)):
-        key = f"{name}:{number}"
-        if key_slot(key.encode()) in slots:
-            found.append(key)
-        number += 1
-    return found
+    keys = (f"{name}:{number}" for number in count())
+    return list(islice((key for key in keys if key_slot(key.encode()) in slots), min(KEYS, len(slots))))
 
 
 def _missing(client: RedisCluster, shard: _Shard) -> list[str]:
