@@ -7,17 +7,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
-from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    DELETE,
-    INCREMENT,
-    READ,
-    READ_LIST,
-    RELEASE,
-    Operation,
-    check_appends,
-    first_violation,
-)
+from starling.tools.lib.histories.linearizability import Kind, Operation, check_appends, first_violation
 
 
 class Anomaly(NamedTuple):
@@ -43,7 +33,7 @@ def anomalies(history: Sequence[Operation]) -> list[Anomaly]:
         return []
     key, final = wrong.key, history[-1]
     found: list[Anomaly] = []
-    if final.kind == READ_LIST:
+    if final.kind == Kind.READ_LIST:
         appends = check_appends(history, {key: (final.value or "").split()})
         found += [Anomaly("lost", key, f"element {each.split()[-1]} is missing") for each in appends.lost]
         found += [
@@ -59,18 +49,22 @@ def anomalies(history: Sequence[Operation]) -> list[Anomaly]:
 
 
 def _counts_too_much(history: Sequence[Operation], wrong: Operation) -> bool:
-    sent = sum(each.kind == INCREMENT and each.called_us <= wrong.returned_us for each in history)
-    is_counter = any(each.kind == INCREMENT for each in history)
+    sent = sum(each.kind == Kind.INCREMENT and each.called_us <= wrong.returned_us for each in history)
+    is_counter = any(each.kind == Kind.INCREMENT for each in history)
     return is_counter and int(wrong.result or wrong.value or 0) > sent
 
 
 def _sees_deleted_value(history: Sequence[Operation], wrong: Operation) -> bool:
     """Returns whether `wrong` saw its key exist, although the last acknowledged write had deleted it."""
-    finds_key = wrong.value is not None if wrong.kind == READ else wrong.result == int(wrong.kind != ACQUIRE)
+    finds_key = (
+        wrong.value is not None
+        if wrong.kind == Kind.READ
+        else wrong.result == int(wrong.kind != Kind.ACQUIRE)
+    )
     changes = [
         each
         for each in history
-        if each.returned_us < wrong.called_us and each.kind != READ and each.result != 0
+        if each.returned_us < wrong.called_us and each.kind != Kind.READ and each.result != 0
     ]
     last = max(changes, key=lambda each: each.returned_us, default=None)
-    return finds_key and last is not None and last.kind in (DELETE, RELEASE)
+    return finds_key and last is not None and last.kind in (Kind.DELETE, Kind.RELEASE)

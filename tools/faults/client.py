@@ -9,7 +9,7 @@ from typing import Any
 
 from starling.tools.lib.client.connection import Address, Arg, Clients
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.histories.linearizability import RELEASE, Operation
+from starling.tools.lib.histories.linearizability import Kind, Operation
 from starling.tools.lib.histories.recording import NotSentError, RecordingClient
 from starling.tools.testing.running import RunningCluster
 
@@ -56,4 +56,4 @@ class ChaosClient(RecordingClient):
 
     def _command(self, parts: Sequence[Operation]) -> list[Arg]:
         args = super()._command(parts)
-        return ["EVAL", _RELEASE, 1, *args[1:]] if parts[0].kind == RELEASE else args
+        return ["EVAL", _RELEASE, 1, *args[1:]] if parts[0].kind == Kind.RELEASE else args

@@ -23,19 +23,7 @@ from starling.tools.faults.anomalies import Anomaly, anomalies
 from starling.tools.faults.client import ChaosClient
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import WaitTimeoutError
-from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    APPEND,
-    DELETE,
-    INCREMENT,
-    NEVER_US,
-    READ,
-    READ_LIST,
-    READS,
-    RELEASE,
-    WRITE,
-    Operation,
-)
+from starling.tools.lib.histories.linearizability import NEVER_US, READS, Kind, Operation
 from starling.tools.lib.histories.recording import tag_of
 from starling.tools.lib.nodes.slots import SLOT_COUNT
 from starling.tools.testing.running import RunningCluster
@@ -46,10 +34,10 @@ take a node's lowest slots first.
 """
 _SLOTS = (*MOVING_SLOTS, *range(1024, SLOT_COUNT, 2048))
 _MIXES = {
-    "list": (APPEND, APPEND, APPEND, READ_LIST),
-    "counter": (INCREMENT, INCREMENT, INCREMENT, READ),
-    "lock": (ACQUIRE, ACQUIRE, RELEASE, RELEASE, READ),
-    "register": (WRITE, WRITE, DELETE, READ, READ),
+    "list": (Kind.APPEND, Kind.APPEND, Kind.APPEND, Kind.READ_LIST),
+    "counter": (Kind.INCREMENT, Kind.INCREMENT, Kind.INCREMENT, Kind.READ),
+    "lock": (Kind.ACQUIRE, Kind.ACQUIRE, Kind.RELEASE, Kind.RELEASE, Kind.READ),
+    "register": (Kind.WRITE, Kind.WRITE, Kind.DELETE, Kind.READ, Kind.READ),
 }
 _KEYS_PER_MIX = 3
 _ROUNDS_KEPT = 3
@@ -135,17 +123,18 @@ class Workload:
                 slot = random.choice(random.choice((self._focus() or _SLOTS, _SLOTS)))
                 key = random.choice(self._keys(slot))
                 kind = random.choice(_MIXES[key.rpartition(":")[2]])
-                value = str(next(self._values)) if kind in (WRITE, ACQUIRE, APPEND) else None
-                if kind == RELEASE:
+                value = str(next(self._values)) if kind in (Kind.WRITE, Kind.ACQUIRE, Kind.APPEND) else None
+                if kind == Kind.RELEASE:
                     value = self._last_seen.get(key, "0")
                 operation = Operation(number, kind, key, value, client.now_us())
                 client.perform([operation], histories[key], time.sleep)
-                if operation.value and (kind == READ or (kind == ACQUIRE and operation.result)):
+                if operation.value and (kind == Kind.READ or (kind == Kind.ACQUIRE and operation.result)):
                     self._last_seen[key] = operation.value
 
     def _read(self, client: ChaosClient, histories: Histories, unread: dict[str, str]) -> str:
         for key in list(unread):
-            read = Operation(0, READ_LIST if key.endswith(":list") else READ, key, None, client.now_us())
+            kind = Kind.READ_LIST if key.endswith(":list") else Kind.READ
+            read = Operation(0, kind, key, None, client.now_us())
             if error := client.perform([read], histories[key], time.sleep):
                 unread[key] = str(error)
             else:

@@ -6,7 +6,7 @@ import pytest
 
 from starling.tools.faults.client import ChaosClient
 from starling.tools.lib.client.connection import NO_AUTH
-from starling.tools.lib.histories.linearizability import APPEND, NEVER_US, Operation
+from starling.tools.lib.histories.linearizability import NEVER_US, Kind, Operation
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 from tests.cluster.node.replication.shard import KEY, Shard
@@ -18,7 +18,7 @@ def append(cluster, entry=None):
     """Returns the error and the history of one write, which is first sent to `entry` or the primary."""
     node = SimpleNamespace(host=(entry or cluster.primary).host, port=PORT)
     client = ChaosClient(SimpleNamespace(nodes=[node], access=NO_AUTH), 0)
-    errors, history, parts = [], [], [Operation(1, APPEND, KEY, "v", 0)]
+    errors, history, parts = [], [], [Operation(1, Kind.APPEND, KEY, "v", 0)]
     SimProcess(cluster, "10.9.9.8", lambda own: errors.append(client.perform(parts, history, own.sleep)))
     cluster.until(lambda: errors, 10_000)
     return errors[0], history

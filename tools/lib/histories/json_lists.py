@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from starling.tools.lib.client.connection import Arg
-from starling.tools.lib.histories.linearizability import APPEND, Operation
+from starling.tools.lib.histories.linearizability import Kind, Operation
 
 NAME = "list:json"
 _EMPTY = json.dumps({"padding": "x" * 950, "items": []})
@@ -23,7 +23,7 @@ def creation(key: str) -> tuple[Arg, ...]:
 
 def command(operation: Operation) -> list[Arg]:
     """With a legacy path, an append has the same reply as RPUSH."""
-    if operation.kind == APPEND:
+    if operation.kind == Kind.APPEND:
         return ["JSON.ARRAPPEND", operation.key, ".items", json.dumps(operation.value)]
     return ["JSON.GET", operation.key]
 

@@ -13,21 +13,24 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from typing import Final
 
-WRITE: Final = "write"
-READ: Final = "read"
-DELETE: Final = "delete"
-INCREMENT: Final = "increment"
-ACQUIRE: Final = "acquire"
-"""The kind of operation that acquires a lock with SET NX."""
-RELEASE: Final = "release"
-"""The kind of operation that releases a lock: it deletes the key only if it still holds the client's
-value.
-"""
-APPEND: Final = "append"
-READ_LIST: Final = "read-list"
-READS: Final = (READ, READ_LIST)
+
+class Kind(StrEnum):
+    WRITE = "write"
+    READ = "read"
+    DELETE = "delete"
+    INCREMENT = "increment"
+    ACQUIRE = "acquire"
+    """Acquires a lock with SET NX."""
+    RELEASE = "release"
+    """Releases a lock: it deletes the key only if it still holds the client's value."""
+    APPEND = "append"
+    READ_LIST = "read-list"
+
+
+READS: Final = (Kind.READ, Kind.READ_LIST)
 NEVER_US: Final = 1 << 62
 
 _IMPOSSIBLE: Final = "\0impossible"
@@ -46,7 +49,7 @@ class Operation:
     """
 
     client: int
-    kind: str
+    kind: Kind
     key: str
     value: str | None
     called_us: int
@@ -113,9 +116,10 @@ class _Search:
     def __init__(self, operations: Sequence[Operation]) -> None:
         ordered = sorted(operations, key=lambda each: each.called_us)
         self._known = [each for each in ordered if each.returned_us != NEVER_US]
-        reads = ((each.value or "").split() for each in self._known if each.kind == READ_LIST)
+        reads = ((each.value or "").split() for each in self._known if each.kind == Kind.READ_LIST)
         self._longest: list[str] = max(reads, key=len, default=[])
-        observed = {each.value for each in ordered if each.kind in (READ, RELEASE)} | {None, *self._longest}
+        observed = {each.value for each in ordered if each.kind in (Kind.READ, Kind.RELEASE)}
+        observed |= {None, *self._longest}
         # Values that no client read are interchangeable. Merging them keeps the search small.
         self._unknown = [
             each if each.value in observed else replace(each, value=_UNOBSERVED)
@@ -177,25 +181,25 @@ class _Search:
         value.
         """
         kind = operation.kind
-        if kind == WRITE:
+        if kind == Kind.WRITE:
             return operation.value
-        if kind == READ:
+        if kind == Kind.READ:
             return value if operation.value == value else _IMPOSSIBLE
-        if kind == READ_LIST:
+        if kind == Kind.READ_LIST:
             elements = (operation.value or "").split()
             fits = len(elements) == int(value or 0) and elements == self._longest[: len(elements)]
             return value if fits else _IMPOSSIBLE
         after: str | None
-        if kind == DELETE:
+        if kind == Kind.DELETE:
             result, after = int(value is not None), None
-        elif kind == ACQUIRE:
+        elif kind == Kind.ACQUIRE:
             result, after = (1, operation.value) if value is None else (0, value)
-        elif kind == RELEASE:
+        elif kind == Kind.RELEASE:
             result, after = (1, None) if value == operation.value else (0, value)
         else:
             result = int(value or 0) + 1
             after = str(result)
-            if kind == APPEND and self._longest[result - 1 : result] not in ([], [operation.value]):
+            if kind == Kind.APPEND and self._longest[result - 1 : result] not in ([], [operation.value]):
                 return _IMPOSSIBLE
         return after if operation.result in (None, result) else _IMPOSSIBLE
 
@@ -223,7 +227,7 @@ def check_appends(operations: Iterable[Operation], final: dict[str, list[str]]) 
     """Returns the values that were lost, duplicated or never written, by comparing the clients' RPUSH
     operations with `final`, the last contents of each list.
     """
-    appends = [each for each in operations if each.kind == APPEND]
+    appends = [each for each in operations if each.kind == Kind.APPEND]
     tried = {(each.key, each.value) for each in appends}
     acknowledged = [each for each in appends if each.returned_us != NEVER_US]
     counts = Counter((key, value) for key, values in final.items() for value in values)

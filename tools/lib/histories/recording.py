@@ -16,18 +16,7 @@ from starling.tools.lib.client.connection import Address, Arg, ServerError, Unre
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.histories import json_lists
 from starling.tools.lib.histories.forms import Form
-from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    APPEND,
-    DELETE,
-    INCREMENT,
-    READ,
-    READ_LIST,
-    READS,
-    RELEASE,
-    WRITE,
-    Operation,
-)
+from starling.tools.lib.histories.linearizability import READS, Kind, Operation
 
 Sleep = Callable[[float], None]
 
@@ -35,10 +24,10 @@ PLAIN = Form()
 RETRY_S = 0.05
 _ATTEMPTS = 5
 _COMMANDS = {
-    WRITE: "SET", READ: "GET", DELETE: "DEL", INCREMENT: "INCR", ACQUIRE: "SET", RELEASE: "DELIFEQ",
-    APPEND: "RPUSH", READ_LIST: "LRANGE",
+    Kind.WRITE: "SET", Kind.READ: "GET", Kind.DELETE: "DEL", Kind.INCREMENT: "INCR", Kind.ACQUIRE: "SET",
+    Kind.RELEASE: "DELIFEQ", Kind.APPEND: "RPUSH", Kind.READ_LIST: "LRANGE",
 }  # fmt: skip
-_OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
+_OPTIONS = {Kind.ACQUIRE: ("NX",), Kind.READ_LIST: ("0", "-1")}
 _RETRIED = ("MOVED", "ASK", "TRYAGAIN")
 _REFUSALS = (*_RETRIED, "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "BUSY")
 """Errors of the checks that precede a command. One that replaces a reply instead says so."""
@@ -108,7 +97,7 @@ class RecordingClient(ABC):
             if parts[0].kind not in READS and not is_refused(reply):
                 history += parts
             return reply
-        is_mget = len(parts) > 1 and parts[0].kind == READ
+        is_mget = len(parts) > 1 and parts[0].kind == Kind.READ
         for part, result in zip(parts, reply if is_mget else [reply] * len(parts), strict=True):
             part.returned_us = self.now_us()
             _set_result(part, result)
@@ -158,7 +147,7 @@ def _set_result(operation: Operation, reply: Any) -> None:
     kind = operation.kind
     if kind in READS:
         reply = json_lists.elements(reply) if json_lists.is_json(operation.key) else reply
-        text = b" ".join(reply) if kind == READ_LIST else reply
+        text = b" ".join(reply) if kind == Kind.READ_LIST else reply
         operation.value = None if text is None else text.decode()
-    elif kind != WRITE:
-        operation.result = int(reply is not None) if kind == ACQUIRE else reply
+    elif kind != Kind.WRITE:
+        operation.result = int(reply is not None) if kind == Kind.ACQUIRE else reply

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from starling.tools.lib.client.connection import Arg, Client, ServerError, UnreachableError
 from starling.tools.lib.histories.forms import Form
-from starling.tools.lib.histories.linearizability import READ, WRITE, Operation, PipelinedOperation
+from starling.tools.lib.histories.linearizability import Kind, Operation, PipelinedOperation
 from starling.tools.lib.histories.recording import PLAIN
 from starling.tools.sim.history.clients import HistoryClient, keys_of
 from starling.tools.sim.history.kinds import VARIATIONS
@@ -91,7 +91,7 @@ class PlainClient(HistoryClient):
     def _draw_command(self, slots: list[int]) -> _Command:
         rng = self._random
         if rng.random() < 0.15:
-            kind, form = rng.choice((READ, WRITE)), PLAIN
+            kind, form = rng.choice((Kind.READ, Kind.WRITE)), PLAIN
             keys = [key for slot in slots for key in keys_of(slot)[:2]]
         else:
             keys = [rng.choice(keys_of(rng.choice(slots)))]

@@ -24,18 +24,7 @@ from starling.tools.lib.client.connection import (
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.histories import json_lists
 from starling.tools.lib.histories.forms import Form, draw_form
-from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    APPEND,
-    DELETE,
-    INCREMENT,
-    READ,
-    READ_LIST,
-    READS,
-    RELEASE,
-    WRITE,
-    Operation,
-)
+from starling.tools.lib.histories.linearizability import READS, Kind, Operation
 from starling.tools.lib.histories.recording import PLAIN, RETRY_S, RecordingClient, is_refused, tag_of
 from starling.tools.sim.history.machines import READER_HOST
 from starling.tools.sim.history.state import RunState
@@ -51,10 +40,10 @@ _READERS = 4
 _WATCH_S = 0.02
 
 _MIX = {
-    "register": (WRITE, WRITE, READ, READ, DELETE),
-    "list": (APPEND, APPEND, APPEND, READ_LIST),
-    "counter": (INCREMENT, INCREMENT, INCREMENT, READ),
-    "lock": (ACQUIRE, ACQUIRE, ACQUIRE, READ),
+    "register": (Kind.WRITE, Kind.WRITE, Kind.READ, Kind.READ, Kind.DELETE),
+    "list": (Kind.APPEND, Kind.APPEND, Kind.APPEND, Kind.READ_LIST),
+    "counter": (Kind.INCREMENT, Kind.INCREMENT, Kind.INCREMENT, Kind.READ),
+    "lock": (Kind.ACQUIRE, Kind.ACQUIRE, Kind.ACQUIRE, Kind.READ),
 }
 _LOOP = """local length
 for _, args in ipairs(cjson.decode(ARGV[1])) do length = redis.call(unpack(args)) end
@@ -109,18 +98,18 @@ class HistoryClient(RecordingClient):
                 self._owners[slot] = host.address
             if rng.random() < 0.08:
                 # Only multi-key commands can get TRYAGAIN, so send some.
-                self._run(process, rng.choice((READ, WRITE)), keys[:2])
+                self._run(process, rng.choice((Kind.READ, Kind.WRITE)), keys[:2])
             else:
                 key = rng.choice(keys)
                 self._run(process, self._draw_kind(key), [key])
             process.sleep(rng.uniform(0.002, pause_s_max))
 
-    def _draw_kind(self, key: str) -> str:
-        return RELEASE if key in self._tokens else self._random.choice(_MIX[type_of(key)])
+    def _draw_kind(self, key: str) -> Kind:
+        return Kind.RELEASE if key in self._tokens else self._random.choice(_MIX[type_of(key)])
 
-    def _draw_form(self, kind: str, key: str) -> Form:
+    def _draw_form(self, kind: Kind, key: str) -> Form:
         form = draw_form(self._random, self._state.kinds, is_read=kind in READS)
-        if kind == APPEND and (before := self._before_append(key)):
+        if kind == Kind.APPEND and (before := self._before_append(key)):
             return replace(form, in_transaction=True, before=before)
         return form
 
@@ -145,7 +134,7 @@ class HistoryClient(RecordingClient):
     def write_and_loop(self, host: SimHost, slot: int, duration_ms: int, _: SimProcess) -> None:
         """Appends to a list in a script that then loops, and waits for its reply."""
         simulation, key, value = self._state.cluster.simulation, keys_of(slot)[2], next(self._values)
-        operation = Operation(self._number, APPEND, key, value, simulation.now_us)
+        operation = Operation(self._number, Kind.APPEND, key, value, simulation.now_us)
         operation.node = host.host
         self._operations.append(operation)
         client = Client(host.address, timeout_s=duration_ms / 1000 + REPLY_S)
@@ -187,13 +176,13 @@ class HistoryClient(RecordingClient):
 
     def read(self, process: SimProcess, key: str) -> bool:
         """Reads a key and returns whether the read succeeded."""
-        return self._run(process, READ_LIST if type_of(key) == "list" else READ, [key])
+        return self._run(process, Kind.READ_LIST if type_of(key) == "list" else Kind.READ, [key])
 
     def write(self, process: SimProcess, key: str) -> bool:
         """Runs a write command on a key and returns whether it succeeded."""
         return self._run(process, _MIX[type_of(key)][0], [key])
 
-    def _run(self, process: SimProcess, kind: str, keys: Sequence[str]) -> bool:
+    def _run(self, process: SimProcess, kind: Kind, keys: Sequence[str]) -> bool:
         parts = [Operation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys]
         first, form = parts[0], self._draw_form(kind, keys[0])
         error = self.perform(parts, self._operations, process.sleep, form)
@@ -207,17 +196,17 @@ class HistoryClient(RecordingClient):
         if error:
             self.error = str(error)
             self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
-        if first.kind == ACQUIRE and (first.result or (error and not is_refused(error))):
+        if first.kind == Kind.ACQUIRE and (first.result or (error and not is_refused(error))):
             self._tokens[first.key] = first.value or ""
-        elif first.kind == RELEASE and not error:
+        elif first.kind == Kind.RELEASE and not error:
             self._tokens.pop(first.key, None)
-        elif first.kind == APPEND:
+        elif first.kind == Kind.APPEND:
             (self._existing.discard if error else self._existing.add)(first.key)
 
-    def _value(self, kind: str, key: str) -> str | None:
-        if kind == RELEASE:
+    def _value(self, kind: Kind, key: str) -> str | None:
+        if kind == Kind.RELEASE:
             return self._tokens[key]
-        return next(self._values) if kind in (WRITE, APPEND, ACQUIRE) else None
+        return next(self._values) if kind in (Kind.WRITE, Kind.APPEND, Kind.ACQUIRE) else None
 
     def now_us(self) -> int:
         return self._state.cluster.simulation.now_us

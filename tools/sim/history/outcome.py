@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from starling.tools.lib.console.units import first_few
 from starling.tools.lib.histories.linearizability import (
     NEVER_US,
-    READ_LIST,
     Appends,
+    Kind,
     Operation,
     check_appends,
     first_violation,
@@ -51,7 +52,7 @@ class Outcome:
         """A one-line summary of the failures."""
         appends = self.appends
         parts = [
-            f"{name}: {', '.join(found[:3])}" + (f" and {len(found) - 3} more" if len(found) > 3 else "")
+            f"{name}: {first_few(found, 3)}"
             for name, found in (
                 ("lost", appends.lost),
                 ("duplicated", appends.doubled),
@@ -87,7 +88,7 @@ def _appends(operations: list[Operation]) -> Appends:
 
     An RPUSH that completed after that LRANGE began does not count as lost.
     """
-    reads = {each.key: each for each in operations if each.kind == READ_LIST}
+    reads = {each.key: each for each in operations if each.kind == Kind.READ_LIST}
     due = [
         each if each.returned_us <= reads[each.key].called_us else replace(each, returned_us=NEVER_US)
         for each in operations

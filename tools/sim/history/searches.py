@@ -15,15 +15,7 @@ from typing import Any
 
 from starling.tools.lib.client.connection import Address, Arg, ServerError, as_dict
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    APPEND,
-    DELETE,
-    READ,
-    READ_LIST,
-    WRITE,
-    Operation,
-)
+from starling.tools.lib.histories.linearizability import Kind, Operation
 from starling.tools.lib.histories.recording import is_refused, tag_of
 from starling.tools.sim.history.clients import HistoryClient, retry
 from starling.tools.sim.history.migrations import open_slots
@@ -31,15 +23,15 @@ from starling.tools.sim.history.state import POLL_MS, RunState
 from starling.tools.sim.nodes.process import SimProcess
 
 _REQUESTS = {
-    (ACQUIRE, "docs"): "FT.CREATE docs SCHEMA v TAG {} TAG",
-    (APPEND, "fields"): "FT.ALTER docs SCHEMA ADD {} TAG",
-    (ACQUIRE, "other"): "FT.CREATE other SCHEMA v TAG {} TAG",
-    (DELETE, "other"): "FT.DROPINDEX other",
-    (ACQUIRE, "alias"): "FT.ALIASADD alias docs",
-    (DELETE, "alias"): "FT.ALIASDEL alias",
-    (READ, "other"): "FT.INFO other",
-    (READ, "alias"): "FT.INFO alias",
-    (READ_LIST, "fields"): "FT.INFO docs",
+    (Kind.ACQUIRE, "docs"): "FT.CREATE docs SCHEMA v TAG {} TAG",
+    (Kind.APPEND, "fields"): "FT.ALTER docs SCHEMA ADD {} TAG",
+    (Kind.ACQUIRE, "other"): "FT.CREATE other SCHEMA v TAG {} TAG",
+    (Kind.DELETE, "other"): "FT.DROPINDEX other",
+    (Kind.ACQUIRE, "alias"): "FT.ALIASADD alias docs",
+    (Kind.DELETE, "alias"): "FT.ALIASDEL alias",
+    (Kind.READ, "other"): "FT.INFO other",
+    (Kind.READ, "alias"): "FT.INFO alias",
+    (Kind.READ_LIST, "fields"): "FT.INFO docs",
 }
 """The second field of an index has a unique name, which shows whose FT.CREATE has won."""
 _QUERIES = ("FT.SEARCH docs * LIMIT 0 99", "FT.AGGREGATE docs * LOAD 2 @__key @v")
@@ -56,7 +48,8 @@ class SearchClient(HistoryClient):
 
     def write_documents(self, process: SimProcess) -> None:
         while not self.is_over():
-            self._run(process, self._random.choice((WRITE, WRITE, DELETE)), [self._random.choice(self._keys)])
+            kind = self._random.choice((Kind.WRITE, Kind.WRITE, Kind.DELETE))
+            self._run(process, kind, [self._random.choice(self._keys)])
             process.sleep(self._random.uniform(0, 0.05))
 
     def change_indexes(self, process: SimProcess) -> None:
@@ -91,30 +84,31 @@ class SearchClient(HistoryClient):
                     process.sleep(POLL_MS / 1000)
                 if found != scan:
                     self._state.failures.append(f"{query} at {host.host} differs from a scan")
-            for kind, name in (each for each in _REQUESTS if each[0] in (READ, READ_LIST)):
+            for kind, name in (each for each in _REQUESTS if each[0] in (Kind.READ, Kind.READ_LIST)):
                 while not self._use_index(host.address, kind, name, len(scan)):
                     process.sleep(POLL_MS / 1000)
 
     def _create(self, _: SimProcess, name: str) -> bool:
-        return self._use_index(self._any_address(), ACQUIRE, name)
+        return self._use_index(self._any_address(), Kind.ACQUIRE, name)
 
-    def _use_index(self, address: Address, kind: str, name: str, documents: int | None = None) -> bool:
+    def _use_index(self, address: Address, kind: Kind, name: str, documents: int | None = None) -> bool:
         """Changes or reads a definition, and returns whether there was an answer."""
         value = "docs" if name == "alias" else next(self._values)
         operation = Operation(self._number, kind, name, value, self.now_us())
-        reply = self._call(address, _REQUESTS[kind, name].format(value), kind not in (APPEND, READ_LIST))
+        may_miss = kind not in (Kind.APPEND, Kind.READ_LIST)
+        reply = self._call(address, _REQUESTS[kind, name].format(value), may_miss)
         if isinstance(reply, list):
             info = as_dict(reply)
             _, creator, *added = (each[1] for each in info[b"attributes"])
             reply = {"other": creator, "alias": info[b"index_name"], "fields": added}[name]
             if documents not in (None, count := int(info[b"num_docs"])):
                 self._state.failures.append(f"FT.INFO at {address[0]} counts {count} of {documents}")
-        elif kind in (DELETE, APPEND) and not isinstance(reply, AdminError):
-            reply = int(reply is not None) if kind == DELETE else None
+        elif kind in (Kind.DELETE, Kind.APPEND) and not isinstance(reply, AdminError):
+            reply = int(reply is not None) if kind == Kind.DELETE else None
         return not self.record([operation], self._operations, address, reply)
 
     def _query(self, address: Address, query: str) -> dict[str, str] | None:
-        reads = [Operation(self._number, READ, key, None, self.now_us()) for key in self._keys]
+        reads = [Operation(self._number, Kind.READ, key, None, self.now_us()) for key in self._keys]
         if isinstance(reply := self._call(address, query), AdminError):
             return None
         if query.startswith("FT.SEARCH"):
@@ -143,7 +137,11 @@ class SearchClient(HistoryClient):
 
     def _command(self, parts: Sequence[Operation]) -> list[Arg]:
         key, value = parts[0].key, parts[0].value or ""
-        commands = {WRITE: ("HSET", key, "v", value), READ: ("HGET", key, "v"), DELETE: ("DEL", key)}
+        commands = {
+            Kind.WRITE: ("HSET", key, "v", value),
+            Kind.READ: ("HGET", key, "v"),
+            Kind.DELETE: ("DEL", key),
+        }
         return [*commands[parts[0].kind]]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from starling.tools.lib.histories import json_lists
-from starling.tools.lib.histories.linearizability import APPEND, NEVER_US
+from starling.tools.lib.histories.linearizability import NEVER_US, Kind
 from starling.tools.sim.history.clients import HistoryClient, keys_of
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
@@ -77,7 +77,7 @@ class Writers:
             state.run_for(POLL_MS)
 
     def acknowledged(self) -> set[Write]:
-        appends = (each for each in self._state.operations if each.kind == APPEND)
+        appends = (each for each in self._state.operations if each.kind == Kind.APPEND)
         return {(each.key, each.value or "") for each in appends if each.returned_us != NEVER_US}
 
     def missing(self) -> set[Write]:

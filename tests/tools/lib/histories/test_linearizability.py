@@ -8,16 +8,9 @@ import random
 import pytest
 
 from starling.tools.lib.histories.linearizability import (
-    ACQUIRE,
-    APPEND,
-    DELETE,
-    INCREMENT,
     NEVER_US,
-    READ,
-    READ_LIST,
-    RELEASE,
-    WRITE,
     Appends,
+    Kind,
     Operation,
     by_key,
     check_appends,
@@ -28,11 +21,11 @@ from starling.tools.lib.histories.linearizability import (
 
 
 def write(value: str, called: int, returned: int = NEVER_US, key: str = "k") -> Operation:
-    return Operation(1, WRITE, key, value, called, returned)
+    return Operation(1, Kind.WRITE, key, value, called, returned)
 
 
 def read(value: str | None, called: int, returned: int, key: str = "k") -> Operation:
-    return Operation(2, READ, key, value, called, returned)
+    return Operation(2, Kind.READ, key, value, called, returned)
 
 
 def test_sequential_read_must_see_the_latest_write() -> None:
@@ -123,7 +116,13 @@ def test_many_unknown_outcomes_do_not_blow_up_the_search():
 
 
 @pytest.mark.parametrize(
-    "kinds", [(WRITE, READ, DELETE), (INCREMENT, READ), (ACQUIRE, RELEASE, READ), (APPEND, READ_LIST)]
+    "kinds",
+    [
+        (Kind.WRITE, Kind.READ, Kind.DELETE),
+        (Kind.INCREMENT, Kind.READ),
+        (Kind.ACQUIRE, Kind.RELEASE, Kind.READ),
+        (Kind.APPEND, Kind.READ_LIST),
+    ],
 )
 def test_search_agrees_with_brute_force(kinds):
     verdicts = set()
@@ -142,10 +141,12 @@ def random_history(rng, kinds):
     history, state = [], None
     for number in range(5):
         kind, called = rng.choice(kinds), 2 * number + rng.randrange(12)
-        value = {RELEASE: str(rng.randrange(3)), DELETE: None, INCREMENT: None}.get(kind, str(number))
-        operation = Operation(1, kind, "k", state if kind in (READ, READ_LIST) else value, called)
+        value = {Kind.RELEASE: str(rng.randrange(3)), Kind.DELETE: None, Kind.INCREMENT: None}.get(
+            kind, str(number)
+        )
+        operation = Operation(1, kind, "k", state if kind in (Kind.READ, Kind.READ_LIST) else value, called)
         state, result = execute(operation, state)
-        if kind in (READ, READ_LIST) or rng.random() < 0.7:
+        if kind in (Kind.READ, Kind.READ_LIST) or rng.random() < 0.7:
             operation.returned_us, operation.result = called + 1 + rng.randrange(8), result
         history.append(operation)
     return history
@@ -154,16 +155,16 @@ def random_history(rng, kinds):
 def execute(operation, state):
     """Applies an operation to a key's value, and returns the new value and the integer reply."""
     kind, value = operation.kind, operation.value
-    if kind == APPEND:
+    if kind == Kind.APPEND:
         elements = [*(state or "").split(), value]
         return " ".join(elements), len(elements)
-    if kind == INCREMENT:
+    if kind == Kind.INCREMENT:
         return str(int(state or 0) + 1), int(state or 0) + 1
     return {
-        WRITE: (value, None),
-        DELETE: (None, int(state is not None)),
-        ACQUIRE: (state or value, int(state is None)),
-        RELEASE: (None, 1) if state == value else (state, 0),
+        Kind.WRITE: (value, None),
+        Kind.DELETE: (None, int(state is not None)),
+        Kind.ACQUIRE: (state or value, int(state is None)),
+        Kind.RELEASE: (None, 1) if state == value else (state, 0),
     }.get(kind, (state, None))
 
 
@@ -183,7 +184,9 @@ def explains(order: tuple[Operation, ...]) -> bool:
         if any(later.returned_us < each.called_us for later in order[index + 1 :]):
             return False
         state, result = execute(each, state)
-        if each.result not in (None, result) or (each.kind in (READ, READ_LIST) and each.value != state):
+        if each.result not in (None, result) or (
+            each.kind in (Kind.READ, Kind.READ_LIST) and each.value != state
+        ):
             return False
     return True
 
@@ -209,10 +212,10 @@ def test_long_history_is_checked_quickly() -> None:
 
 def test_lost_duplicated_and_invented_appends_are_reported() -> None:
     appends = [
-        Operation(1, APPEND, "l", "a", 0, 1),
-        Operation(1, APPEND, "l", "b", 0, 1),
-        Operation(1, APPEND, "l", "c", 0),
-        Operation(1, APPEND, "l", "d", 0),
+        Operation(1, Kind.APPEND, "l", "a", 0, 1),
+        Operation(1, Kind.APPEND, "l", "b", 0, 1),
+        Operation(1, Kind.APPEND, "l", "c", 0),
+        Operation(1, Kind.APPEND, "l", "d", 0),
     ]
     found = check_appends(appends, {"l": ["a", "a", "d", "x"]})
     assert found == Appends(2, ("l b",), ("l a",), ("l x",))

@@ -3,7 +3,7 @@
 import pytest
 
 from starling.cluster.node.clients import stalls
-from starling.tools.lib.histories.linearizability import INCREMENT, PipelinedOperation, is_linearizable
+from starling.tools.lib.histories.linearizability import Kind, PipelinedOperation, is_linearizable
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import select
 from starling.tools.sim.nodes.world import _GuardedEndpoint
@@ -15,7 +15,9 @@ from starling.tools.sim.nodes.world import _GuardedEndpoint
 )
 def test_only_one_client_s_pipeline_must_keep_its_order(clients, results, expected):
     pairs = zip(clients, results, strict=True)
-    history = [PipelinedOperation(client, INCREMENT, "k", None, 0, 9, result) for client, result in pairs]
+    history = [
+        PipelinedOperation(client, Kind.INCREMENT, "k", None, 0, 9, result) for client, result in pairs
+    ]
     assert is_linearizable(history) == expected
 
 
