@@ -257,6 +257,8 @@ class Restart:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._members.peers[node_id].no_failover:
             return "cluster-replica-no-failover or replica-priority 0 is set"
+        if self._members.peers[node_id].is_refused:
+            return "its release is refused"
         data, loaded = self._data(node_id), self.loaded or NO_DATA
         if loaded.state is DataState.DAMAGED:
             if data.content < loaded.content:
@@ -426,18 +428,22 @@ class Restart:
         return any(waited_ms < self._report_timeout_ms(self._members.peers[each]) for each in missing)
 
     def _awaits_upgrade(self, better: list[str]) -> bool:
-        """Returns whether a refused replica may have newer data. It cannot be asked to take over, and would
-        lose that data in the sync after its upgrade if we had served meanwhile.
+        """Returns whether a refused replica may have the only best copy. It cannot be asked to take over, and
+        would lose that data in the sync after its upgrade if another node had served meanwhile.
         """
-        for node_id in sorted(self._replica_ids().difference(self._reports).union(better)):
-            if (peer := self._members.peers[node_id]).is_refused:
-                self.needs_operator = True
-                self._log(
-                    "warning",
-                    f"Not serving, because the replica at {peer.client_address} may have newer data, and "
-                    f"{UNSUPPORTED_RELEASE} CLUSTER FAILOVER TAKEOVER here gives that data up.",
-                )
-                return True
+        peers = self._members.peers
+        ids = [self._best(sorted(better, key=lambda each: peers[each].is_refused))] if better else []
+        states = (self._local_copy.data.state, *(self._data(each).state for each in self._reports))
+        if not any(each.is_complete for each in states):
+            ids += sorted(self._replica_ids() - self._reports.keys())  # It may never report, even while up.
+        for peer in (peers[each] for each in ids if peers[each].is_refused):
+            self.needs_operator = True
+            self._log(
+                "warning",
+                f"Not serving, because the replica at {peer.client_address} may have the newest data, and "
+                f"{UNSUPPORTED_RELEASE} Or run CLUSTER FAILOVER TAKEOVER on the node with the data to keep.",
+            )
+            return True
         return False
 
     def _report_timeout_ms(self, replica: Peer) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.replication import admission
+from starling.cluster.node.replication import admission, replicas
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.psync import DATA_FEATURES
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, is_down
@@ -66,3 +66,38 @@ def test_a_takeover_ends_the_wait(acks, monkeypatch):
     assert is_down(shard.primary.call("LLEN", KEY))
     shard.primary.call("CLUSTER", "FAILOVER", "TAKEOVER")
     shard.until(lambda: shard.primary.call("LLEN", KEY) == 0, TIMEOUT_MS)
+
+
+def refuse(replica, monkeypatch, *, reports_data):
+    """Makes one of several replicas old from its primary's next start."""
+    replica.node.core.me.capabilities = ALL_CAPABILITIES & ~DATA_FEATURES
+    node_id, check = replica.node.core.me.node_id, admission.unsupported_release
+
+    def unsupported(host, asking, psync_id):
+        if asking.node_id != node_id:
+            return b""
+        asking.features = 0
+        return check(host, asking, psync_id) if reports_data else b"NOMASTERLINK"
+
+    monkeypatch.setattr(replicas, "unsupported_release", unsupported)
+
+
+def test_a_primary_with_proven_data_does_not_wait_for_a_silent_refused_replica(acks, monkeypatch):
+    shard = Shard(1, 2, cluster_write_acks=acks, **AOF)
+    shard.write()
+    refuse(shard.replica, monkeypatch, reports_data=False)
+    shard.restart(shard.primary)
+    shard.until(lambda: shard.primary.call("LLEN", KEY) == len(shard.written), 10 * TIMEOUT_MS)
+
+
+@pytest.mark.parametrize("reports_data", [True, False])
+@pytest.mark.parametrize("old", [0, 1])
+def test_a_supported_replica_with_all_data_takes_over_beside_a_refused_one(
+    acks, reports_data, old, monkeypatch
+):
+    shard = Shard(1, 2, cluster_write_acks=acks)
+    shard.write()
+    refuse(shard.replicas[old], monkeypatch, reports_data=reports_data)
+    shard.restart(shard.primary)
+    successor = shard.replicas[1 - old]
+    shard.until(lambda: successor.call("LLEN", KEY) == len(shard.written), 10 * TIMEOUT_MS)
