@@ -12,8 +12,8 @@ successor can have acknowledged a write. It rests on one of two promises, both g
 
 Our in-sync record says which lease we have, so the votes tell our successor. It then asks the voters to skip
 their wait. While a new record is not agreed, the successor may go by either, so we need the leases of both.
-If an in-sync replica is silent for 5/8 of the lease, or lacks FAST_FAILOVER, we change to a voter lease, or
-it would block all reads. A replica that is being added must promise too, because it may already be electable.
+If an in-sync replica is silent for 5/8 of the lease, we change to a voter lease, or it would block all reads.
+A replica that is being added must promise too, because it may already be electable.
 We take a replica lease only after our predecessors' leases have ended, since our successor would not wait for
 those. A successor that restarts has forgotten when it was promoted, and waits again.
 
