@@ -25,12 +25,10 @@ def find(report: ClusterReport) -> list[Finding]:
 
 
 def blocking(report: ClusterReport) -> list[Finding]:
-    """Like find(), unless only spares are old. The other rules would misread such a node's answers, or take
-    the refusal for a partition and advise a takeover.
+    """Like find(), but only while an old member answers or owns slots. The other rules would misread its
+    answers, or take the refusal for a partition and advise a takeover.
     """
-    old = _old_members(report)
-    is_blocked = any(each.slots or each.primary or each.id == report.status.myself for each in old)
-    return find(report) if is_blocked else []
+    return find(report) if any(each.version or each.slots for each in _old_members(report)) else []
 
 
 def _old_members(report: ClusterReport) -> list[MemberStatus]:

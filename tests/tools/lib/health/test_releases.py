@@ -32,11 +32,12 @@ def test_a_member_that_was_just_upgraded_is_not_blamed():
     assert codes(REFUSES_THE_REPLICA, CURRENT, {}) == []
 
 
-def test_the_nodes_name_a_refused_member_that_does_not_answer():
+def test_a_refused_replica_that_does_not_answer_is_named_and_hides_nothing():
     view = parse_nodes(f"{LINES[0].format('myself,')}\n{LINES[1].format('')}\n", ("10.0.0.1", 7000))
     nodes = {view[0].id: NodeReport(REFUSES_THE_REPLICA, view)}
-    [found] = diagnose(ClusterReport(status_from_view(view), nodes, {view[1].id: "does not answer"}))
+    found, *others = diagnose(ClusterReport(status_from_view(view), nodes, {view[1].id: "does not answer"}))
     assert (found.kind.code, *found.nodes) == ("older-release", view[1].id)
+    assert others
 
 
 @pytest.mark.slow
