@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 
 from starling.tools.importing.checks import BY_HAND
 from starling.tools.importing.source import Source
-from starling.tools.lib.client.connection import Access, Address, info, show
+from starling.tools.lib.client.connection import Access, Address, Clients, info, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.replicas import listed_replicas, primary_of
 from starling.tools.lib.nodes.slots import ALL_SLOTS
@@ -16,6 +17,8 @@ RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "
     "+function|list +pubsub|numsub +subscribe +acl|list +command|info"
 )
+_REPLICA_TIMEOUT_S = 1.0
+"""Replicas are asked only for their own replicas, which is not worth a long wait."""
 
 
 class OneServer(Source):
@@ -27,7 +30,9 @@ class OneServer(Source):
         super().__init__(address, access)
         self.primaries, self.client = {ALL_SLOTS: address}, self.clients[address]
         self.is_starling = "starling_version" in self.info("server")
-        self.node_ids = dict.fromkeys(find_servers(self.clients.__getitem__, [address]), "")
+        with closing(Clients(access, _REPLICA_TIMEOUT_S)) as scouts:
+            found = find_servers(lambda each: self.client if each == address else scouts[each], [address])
+        self.node_ids = dict.fromkeys(found, "")
         self.closed_run_id = ""
         """The run id of the process that this run has closed."""
         self._is_target = is_target
