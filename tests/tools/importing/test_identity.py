@@ -3,6 +3,7 @@
 import re
 import socket
 from contextlib import closing
+from dataclasses import replace
 from itertools import cycle
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from starling.testing import Cluster
 from starling.tools.importing.entry import find_entry
 from starling.tools.lib.client.connection import NO_AUTH, Client, UnreachableError, info, show
+from starling.tools.lib.nodes import topology
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.settings.change import Changes
 from tests.support.server_process import REDIS_7_0
@@ -135,6 +137,20 @@ def test_a_tunnel_is_kept_if_the_nodes_own_address_leads_elsewhere(old, launch, 
     route((HOST, old.nodes[0].port), launch(REDIS_7_0))
     with closing(Nodes(BALANCER, NO_AUTH, print)) as nodes:
         assert nodes.layout().serving[0].primary == BALANCER
+
+
+def test_a_primary_that_has_just_been_demoted_counts_as_unreachable(old, monkeypatch):
+    demoted, view = (HOST, old.nodes[1].port), topology.view
+
+    def after_a_failover(client):
+        own, *others = view(client)
+        if client.address == demoted:
+            own = replace(own, flags=frozenset(("myself", "slave")), slots=frozenset())
+        return [own, *others]
+
+    monkeypatch.setattr(topology, "view", after_a_failover)
+    with closing(Nodes((HOST, old.nodes[0].port), NO_AUTH, print)) as nodes:
+        assert nodes.layout().unreachable == [f"{show(demoted)} has become a replica"]
 
 
 def test_the_users_of_all_primaries_are_compared(old, new, starling):

@@ -18,6 +18,7 @@ from starling.tools.lib.client.connection import (
     config,
     info,
     numeric,
+    show,
 )
 from starling.tools.lib.client.refusals import hidden_cluster
 from starling.tools.lib.client.waiting import when_loaded
@@ -128,6 +129,9 @@ class Nodes:
             self._topology.reload()
         topology = self._topology
         layout = Layout([], [*topology.lost.values()], topology.seed_view)
+        listed = {each.id for each in layout.members if each.is_primary}
+        demoted = (each for each in topology.members if each.id in listed and not each.is_primary)
+        layout.unreachable += (f"{show(each.address)} has become a replica" for each in demoted)
         self.identity.expect(layout.members)
         self.addresses.update(member.address for member in layout.members)
         healthy = [each for each in layout.members if not each.flags & {*UNUSABLE_FLAGS, "fail?"}]
