@@ -209,7 +209,7 @@ class Components:
         slot_map, epochs, local_copy = state.slot_map, state.epochs, state.local_copy
         self.setslot = SetslotCommands(env, outbox, members, slot_map, self.slots, self.config_epoch)
         self.slot_claims = SlotClaims(
-            outbox, members, slot_map, epochs, self.slots, self.config_epoch, self.grants
+            env, outbox, members, slot_map, epochs, self.slots, self.config_epoch, self.grants
         )
         self.slot_failover = SlotFailover(outbox, members, slot_map, local_copy, self.slots, self.roles)
         grants = EpochGrants(

@@ -182,8 +182,7 @@ class Membership:
                 self._members.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
                 if self._settings.unsharded and peer.port and not self.password_check.has_failed:
-                    reason = "it does not answer."
-                    self._warn(peer.host, peer.bus_port, reason)
+                    self._warn(peer.host, peer.bus_port, "it does not answer.")
             else:
                 self._send_meet(peer)
                 self._next_meet_ms = now_ms + MEET_PERIOD_MS

@@ -200,9 +200,10 @@ class Publishing:
         outbox.add(numbered)
         self._fill_window(peer, outbox)
         if 0 < self._settings.link_sendbuf_limit < outbox.backlog_bytes:
-            self._warn(
-                f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
-            )
+            if self._env.now_ms >= self._next_log_ms:
+                self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
+                reason = "cluster-link-sendbuf-limit is exceeded"
+                self._outbox.trace("warning", f"Dropping published messages for {peer.node_id}: {reason}.")
             self._stats.sendbuf_overflows += 1
             self._stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
             self._give_up(peer.node_id, outbox)
@@ -285,11 +286,6 @@ class Publishing:
             self.losses.note_dropped(node_id)
             end = message.life, message.first + len(message.publications)
             receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
-
-    def _warn(self, text: str) -> None:
-        if self._env.now_ms >= self._next_log_ms:
-            self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
-            self._outbox.trace("warning", text)
 
     # Receiving
 

@@ -19,12 +19,8 @@ from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, Edi
 
 TIMEOUT_MS: Final = 8000
 """Long enough for the election of another coordinator."""
+UNAVAILABLE: Final = f"{NOT_SHARED} This cluster is not self-managing"
 PENDING_BYTES_MAX: Final = 2 * SIZE_MAX
-
-
-def why_unavailable(management: parts.Management) -> str:
-    """Returns the error reply of a cluster that cannot share changes, or ""."""
-    return "" if management.is_managed else f"{NOT_SHARED} This cluster is not self-managing"
 
 
 @dataclass(slots=True)
@@ -54,8 +50,8 @@ class EditForwarder:
     def request(self, command: EditShared) -> None:
         """Raises CommandRefused, or answers later with a SharedAnswered effect."""
         edits = encode_edits(command.edits)
-        if error := why_unavailable(self._management):
-            raise CommandRefused(error)
+        if not self._management.is_managed:
+            raise CommandRefused(UNAVAILABLE)
         if len(edits) > SIZE_MAX:
             raise CommandRefused(TOO_LARGE)
         if not self._members.primary_ids:

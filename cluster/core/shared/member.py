@@ -15,7 +15,7 @@ from starling.cluster.core.data.shared_io import (
 )
 from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.encryption import Encryption
-from starling.cluster.core.shared.forwarder import EditForwarder, why_unavailable
+from starling.cluster.core.shared.forwarder import UNAVAILABLE, EditForwarder
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.shared.unstored import Unstored
@@ -77,7 +77,7 @@ class SharedMember:
     @property
     def why_unavailable(self) -> str:
         """The error reply if this cluster cannot share changes, or ""."""
-        return why_unavailable(self._management)
+        return "" if self._management.is_managed else UNAVAILABLE
 
     def reset(self) -> None:
         self.forwarder.reset()

@@ -364,7 +364,7 @@ class Slots:
         The source wins them back if one of its earlier announcements arrives late and has a greater config
         epoch than ours.
         """
-        if not (slots and self._outbids_left and self._slot_map.claims_need_consent()):
+        if not (slots and self._outbids_left and self._settings.write_acks):
             return
         for node_id in self._slot_map.owners.among(slots):
             owner = self._members.peers[node_id]
@@ -529,7 +529,7 @@ class Slots:
         # A delayed message may be about a slot that has since moved back, which gave the sender a new epoch.
         if not assigned or self._me.is_replica or message.epoch < source.config_epoch:
             return
-        if self._slot_map.claims_need_consent():
+        if self._settings.write_acks:
             self._slot_map.marks.set_importing(slotset.to_slots(assigned), source.node_id)
             self.accept(assigned)
         else:
@@ -550,7 +550,7 @@ class Slots:
         self._slot_map.marks.drop_accepted(slots)
         if imported:
             self._note_sources(slots)
-            if without(slots, self._states.slots_in(DEFENDED)) or not self._slot_map.claims_need_consent():
+            if without(slots, self._states.slots_in(DEFENDED)) or not self._settings.write_acks:
                 self._outbids_left = OUTBIDS_MAX
             self._states.apply(SlotEvent.DEFEND, slots)
             self._override_ends_ms = self._env.now_ms + OVERRIDE_MS

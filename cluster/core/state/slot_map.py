@@ -17,7 +17,6 @@ from starling.cluster.core.data.migration_records import (
 from starling.cluster.core.data.slot_marks import MarkKind, Marks
 from starling.cluster.core.effects import ClusterEvent, ServingChanged
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.member_list import Owners, SharedView
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
@@ -42,8 +41,7 @@ class SlotMap:
     - `waits_for_replicas`: the node reports when its replicas have received slot marks (MarksReplicated).
     """
 
-    def __init__(self, env: Environment, outbox: Outbox, members: Members, base: SharedView) -> None:
-        self._env = env
+    def __init__(self, outbox: Outbox, members: Members, base: SharedView) -> None:
         self._outbox = outbox
         self._members, self._me = members, members.me
         self.owners: Final = Owners(members.peers, base)
@@ -121,12 +119,6 @@ class SlotMap:
         if self._me.is_replica:
             return False
         return bool(self._me.owned or self.own_migrations or self.importing)
-
-    def claims_need_consent(self) -> bool:
-        """Returns whether this node may take ownership of an imported slot only after its replicas know of it
-        and a majority of primaries has approved a new config epoch (cluster-write-acks).
-        """
-        return bool(self._env.settings.write_acks)
 
     def replicated_target(self, slot: int) -> str:
         """Returns the id of the node that this replica's primary is migrating the slot to, or ""."""

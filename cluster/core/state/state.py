@@ -28,7 +28,7 @@ class State:
         self.members = members = Members(env, outbox, me, base)
         self.identity = Identity(outbox)
         self.voters = Voters(env, outbox, members)
-        self.slot_map = SlotMap(env, outbox, members, base)
+        self.slot_map = SlotMap(outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)
         self.votes = Votes(env, members, self.voters)
         self.promises = Promises(env, outbox, members, self.voters, self.votes)

@@ -66,9 +66,7 @@ class FirstAid:
         late = [
             each for each in self._submitter.queue if each.session and now_ms >= each.since_ms + REPEAT_MS
         ]
-        if late and not shared.is_current:
-            late = []
-        is_waiting = [self._consider(each) for each in late]
+        is_waiting = [self._consider(each) for each in late] if shared.is_current else []
         if any(is_waiting) or self._spreading:
             self._ask_at_ms = now_ms + REPEAT_MS
             self._core.execute(now_ms, SpreadUnstored())

@@ -105,16 +105,14 @@ class OwnFile:
                 self._world.files.remove(self._path)
                 self._saved = b""
 
-    def _encode_dates(self) -> str:
-        loaded, written = _encode(self.loaded), _encode(self.written)
-        return json.dumps({"loaded": loaded, "written": written, "overwritten": self.overwritten})
-
     def save(self, done: Callable[[Exception | None], None]) -> None:
         """Writes the file in the background and calls `done`, unless it is up to date or being written."""
         if self.is_saving:
             return
         if self.has_new_dates:
-            self._dates, self.has_new_dates = self._encode_dates(), False
+            loaded, written = _encode(self.loaded), _encode(self.written)
+            self._dates = json.dumps({"loaded": loaded, "written": written, "overwritten": self.overwritten})
+            self.has_new_dates = False
         stored: dict[str, object] = {
             "outdated-aof": self.outdated_aof,
             "values": {},  # Release 1.4 requires the key.
@@ -125,7 +123,7 @@ class OwnFile:
         }
         data, files = f"{json.dumps(stored)[:-1]}, {self._dates[1:]}".encode(), self._world.files
 
-        def written(error: Exception | None) -> None:
+        def ended(error: Exception | None) -> None:
             self._wait = None
             if error is None:
                 self._saved = data
@@ -133,5 +131,5 @@ class OwnFile:
 
         if data != self._saved:
             self._wait = self._world.in_background(
-                lambda: files.write_atomically(self._path, data, private=True), written
+                lambda: files.write_atomically(self._path, data, private=True), ended
             )

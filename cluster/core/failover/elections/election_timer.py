@@ -53,7 +53,7 @@ class ElectionTimer:
             return
         delay_ms = min(DELAY_MAX_MS, self._settings.node_timeout_ms // 4)
         self._rank = ranking.rank(self._members, self._local_copy)
-        jitter_ms = min(delay_ms, self._jitter_max_ms())
+        jitter_ms = min(delay_ms, JITTER_MAX_MS) if ranking.siblings(self._members) else 0
         wait_ms = delay_ms + self._env.rng.randint(0, jitter_ms) + self._rank * RANK_DELAY_MS
         self._start_ms += wait_ms
         self._outbox.trace(
@@ -61,9 +61,6 @@ class ElectionTimer:
             f"Start of election delayed for {wait_ms} milliseconds "
             f"(rank #{self._rank}, offset {self._local_copy.offset}).",
         )
-
-    def _jitter_max_ms(self) -> int:
-        return JITTER_MAX_MS if ranking.siblings(self._members) else 0
 
     def update_rank(self) -> None:
         is_ranked = not (self._manual.can_start or self._is_fast)

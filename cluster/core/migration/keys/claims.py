@@ -29,6 +29,7 @@ class SlotClaims:
     cluster-write-acks it first waits for the in-sync replicas and for a majority of the primaries.
     """
 
+    _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
@@ -53,7 +54,7 @@ class SlotClaims:
         self._replicated &= self._slot_map.marks.accepted
         if not self._slot_map.marks.accepted:
             self._grants.cancel()
-        elif self._slot_map.claims_need_consent():
+        elif self._env.settings.write_acks:
             self._claim_with_consent()
         else:
             self._grants.cancel()

@@ -105,7 +105,7 @@ class SetslotCommands:
             self._slot_map.marks.close(migrating=(slot,))
         if target is not self._me:
             self._slot_map.marks.drop_accepted(1 << slot)
-        if target is self._me and slot in self._slot_map.importing and self._slot_map.claims_need_consent():
+        if target is self._me and slot in self._slot_map.importing and self._env.settings.write_acks:
             self._slots.accept(1 << slot)
             return
         if target is self._me:
