@@ -6,31 +6,24 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Protocol, get_args
+from typing import Protocol
 
 from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.core import Core
-from starling.cluster.core.data.autopilot_io import AutopilotEffect, DeleteData
+from starling.cluster.core.data.autopilot_io import DeleteData
 from starling.cluster.core.data.count import Count
-from starling.cluster.core.data.shared_io import SaveShared, SharedEffect, SharedSaved
+from starling.cluster.core.data.shared_io import SaveShared, SharedSaved
 from starling.cluster.core.effects import (
     Address,
     ClusterEvent,
     DataDiscarded,
-    DataDoubted,
     Deliver,
     Effect,
-    IdentityChanged,
-    InSyncChanged,
-    MigrationEnded,
-    MigrationsChanged,
-    PauseWrites,
     Persist,
     Resolve,
     ResolveSeed,
     RoleChanged,
     Send,
-    ServingChanged,
     SetDataAside,
     SlotsChanged,
     Trace,
@@ -48,7 +41,6 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.core.state_files import FailureLog, StateFiles
 from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Timer, World
-from starling.protocol.data_state import DataState
 from starling.protocol.gossip.identity import IdStatus
 from starling.protocol.gossip.messages import (
     Ack,
@@ -89,31 +81,12 @@ class CoreHost(FailureLog, Protocol):
 
     def save_failed(self) -> None: ...
 
-    def data_discarded(self) -> None: ...
-
-    def set_data_aside(self, old_id: str) -> None: ...
-
-    def serving_changed(self) -> None: ...
-
-    def identity_changed(self) -> None: ...
-
-    def data_doubted(self, state: DataState) -> None: ...
-
-    def pause_writes(self, until_ms: int) -> None: ...
-
-    def in_sync_changed(self) -> None: ...
-
-    def migrations_changed(self) -> None: ...
-
-    def migration_ended(self, migration_id: str, error: str) -> None: ...
-
-    def autopilot_effect(self, effect: AutopilotEffect) -> None: ...
-
-    def shared_effect(self, effect: SharedEffect) -> None: ...
-
     def published(self, delivery: Deliver) -> None: ...
 
     def cluster_event(self, epoch: int, event: ClusterEvent) -> None: ...
+
+    def apply(self, effect: Effect) -> None:
+        """Executes an effect for which the driver has no handler."""
 
 
 class CoreDriver:
@@ -146,23 +119,12 @@ class CoreDriver:
             Persist: self._files.persist,
             RoleChanged: self._role_changed,
             SlotsChanged: self._slots_changed,
-            DataDiscarded: lambda _: host.data_discarded(),
-            ServingChanged: lambda _: host.serving_changed(),
-            IdentityChanged: lambda _: host.identity_changed(),
-            DataDoubted: lambda effect: host.data_doubted(effect.state),
-            PauseWrites: lambda effect: host.pause_writes(effect.until_ms),
-            InSyncChanged: lambda _: host.in_sync_changed(),
-            MigrationsChanged: lambda _: host.migrations_changed(),
-            MigrationEnded: lambda effect: host.migration_ended(effect.migration_id, effect.error),
             Resolve: self._resolve,
             ResolveSeed: self._resolve_seed,
-            SetDataAside: lambda effect: host.set_data_aside(effect.node_id),
             Trace: self._trace,
             ClusterEvent: self._event,
             SaveShared: self._files.save_shared,
-            **dict.fromkeys(get_args(SharedEffect), lambda effect: host.shared_effect(effect)),
             Deliver: host.published,
-            **dict.fromkeys(get_args(AutopilotEffect), lambda effect: host.autopilot_effect(effect)),
         }
 
     @property
@@ -341,7 +303,7 @@ class CoreDriver:
                 if isinstance(effect, _EFFECTS_THAT_DELETE_FILES):
                     self.wait_for_data_layout()
                 if not self._stopped:
-                    self._handlers[type(effect)](effect)
+                    self._handlers.get(type(effect), self._host.apply)(effect)
             except Exception as error:
                 # The core emits each effect only once, so the rest of the batch must still run.
                 self._world.report_error(f"a cluster effect ({type(effect).__name__})", error)

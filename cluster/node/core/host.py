@@ -7,6 +7,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Protocol
 
+from starling.cluster.core import effects
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.autopilot_io import AutopilotEffect
 from starling.cluster.core.data.shared_io import SharedEffect
@@ -140,6 +141,32 @@ class NodeCoreHost:
             indexes=self._server.search.builds.state(),
         )
 
+    def apply(self, effect: effects.Effect) -> None:
+        match effect:
+            case effects.ServingChanged():
+                self.serving_changed()
+            case effects.InSyncChanged():
+                self._in_sync_changed()
+            case effects.MigrationsChanged():
+                self._cluster.migrations.update()
+            case effects.MigrationEnded():
+                self._cluster.migrations.ended(effect.migration_id, effect.error)
+            case effects.PauseWrites():
+                self._stuck_scripts.failover_paused(bool(effect.until_ms))
+                self._control.pause_writes(effect.until_ms)
+            case effects.IdentityChanged():
+                self._engine.when_idle(self._control.replicas.identity_changed)
+            case effects.DataDoubted():
+                self._data_doubted(effect.state)
+            case effects.DataDiscarded():
+                self._data_set.discard()
+            case effects.SetDataAside():
+                self._set_data_aside(effect.node_id)
+            case _ if isinstance(effect, AutopilotEffect):
+                self._cluster.autopilot.execute(effect)
+            case _ if isinstance(effect, SharedEffect):
+                self._cluster.shared.execute(effect)
+
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """Starts replicating from `primary`, or promotes this node if it is None."""
         self._cluster.standalone.primary_changed()
@@ -152,10 +179,7 @@ class NodeCoreHost:
         if primary is None:
             self._stray_keys.promoted()
 
-    def identity_changed(self) -> None:
-        self._engine.when_idle(self._control.replicas.identity_changed)
-
-    def data_doubted(self, state: DataState) -> None:
+    def _data_doubted(self, state: DataState) -> None:
         """Lets this primary compare its data with its replicas', as after a restart."""
         core, replication = self._core, self._server.replication
 
@@ -173,10 +197,7 @@ class NodeCoreHost:
         """Deletes the keys of slots that this node has lost."""
         self._engine.when_idle(lambda: self._stray_keys.drop(slots))
 
-    def data_discarded(self) -> None:
-        self._data_set.discard()
-
-    def set_data_aside(self, old_id: str) -> None:
+    def _set_data_aside(self, old_id: str) -> None:
         """Moves the data files of this removed node out of the way, and reports the outcome to the core."""
         core = self._core
 
@@ -196,26 +217,13 @@ class NodeCoreHost:
             self._server.replication.pinned = None
         self._server.refresh()
         self._cluster.open_slots.update()
-        self.migrations_changed()
+        self._cluster.migrations.update()
         self._server.maintenance.flush()
         self._server.sentinel.flush()
         self._cluster.shared.sync_libraries()
         self._engine.serving_changed()
 
-    def migrations_changed(self) -> None:
-        """Applies a change in the state of atomic slot migrations, such as which slots are hidden."""
-        self._cluster.migrations.update()
-
-    def migration_ended(self, migration_id: str, error: str) -> None:
-        self._cluster.migrations.ended(migration_id, error)
-
-    def autopilot_effect(self, effect: AutopilotEffect) -> None:
-        self._cluster.autopilot.execute(effect)
-
-    def shared_effect(self, effect: SharedEffect) -> None:
-        self._cluster.shared.execute(effect)
-
-    def in_sync_changed(self) -> None:
+    def _in_sync_changed(self) -> None:
         """Re-checks the replies and requests that wait for replica acks, after a change in the set of
         replicas that must acknowledge writes under cluster-write-acks.
         """
@@ -241,10 +249,6 @@ class NodeCoreHost:
         ):
             # Not at once: events are also recorded in the middle of a slow command.
             self._world.call_at(self._world.now_ms(), server.maintenance.flush)
-
-    def pause_writes(self, until_ms: int) -> None:
-        self._stuck_scripts.failover_paused(bool(until_ms))
-        self._control.pause_writes(until_ms)
 
     def save_failed(self) -> None:
         self._control.save_failed()

@@ -92,17 +92,11 @@ class Script:
     def save_failed(self) -> None:
         pass
 
-    def serving_changed(self) -> None:
-        self.events.append("serving")
-
-    def in_sync_changed(self) -> None:
-        self.events.append("in sync")
+    def apply(self, effect: Effect) -> None:
+        self.events.append(effect)
 
     def published(self, delivery: Deliver) -> None:
         self.events.append(("published", delivery.channel, delivery.message, delivery.sharded))
-
-    def pause_writes(self, until_ms: int) -> None:
-        self.events.append(("pause", until_ms))
 
     def fatal(self, text: str) -> None:
         self.events.append(("fatal", text))
@@ -138,10 +132,10 @@ def test_a_tick_reports_replication_status_first_and_runs_effects_in_order() -> 
         ("role", ("10.0.0.2", 7000)),
         ("role", None),
         ("dropped", (2, 3)),
-        ("pause", 99),
+        PauseWrites(99),
         ("published", b"news", b"hello", True),
-        "serving",
-        "in sync",
+        ServingChanged(),
+        InSyncChanged(),
         ("notice", "gone"),
         (7, ClusterEvent("notice", "gone", "fail", "b" * 40)),
     ]
