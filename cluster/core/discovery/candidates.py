@@ -10,7 +10,7 @@ from starling.cluster.core.discovery.seeds import Seeds
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.addresses import is_loopback
 from starling.cluster.core.membership.password_check import PasswordCheck
-from starling.cluster.core.membership.standing import difference, standing_of
+from starling.cluster.core.membership.standing import difference
 from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
@@ -41,8 +41,6 @@ class Candidates:
 
     _env: parts.Environment
     _members: parts.Members
-    _slot_map: parts.SlotMap
-    _management: parts.Management
     _seeds: Seeds
     _password_check: PasswordCheck
 
@@ -58,7 +56,7 @@ class Candidates:
 
     def record(self, source: Address, hello: Hello) -> None:
         """Notes the Hello that this blank node has received."""
-        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
+        ours = self._seeds.standing()
         is_fit = hello.standing.phase is Phase.BLANK and not difference(ours, hello.standing)
         if not (is_fit and self._password_check.admits(source, hello)):
             self._candidates.pop(hello.sender, None)
@@ -129,7 +127,7 @@ class Candidates:
 
     def _unfit(self, answer: HelloAck) -> str:
         """Returns why a seed cannot found a cluster with this node, or ""."""
-        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
+        ours = self._seeds.standing()
         theirs = answer.standing
         if theirs.phase is not Phase.BLANK and theirs.cluster_name == ours.cluster_name:
             text = _NOT_BLANK[theirs.phase]

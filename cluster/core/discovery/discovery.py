@@ -26,7 +26,6 @@ from starling.cluster.core.membership.standing import (
     phase_of,
     profile_of,
     reply,
-    standing_of,
 )
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
@@ -77,12 +76,10 @@ class Discovery:
         self._seeds = Seeds(
             self._env, self._outbox, self._members, self._slot_map, self._management, self._greet
         )
-        self._candidates = Candidates(
-            self._env, self._members, self._slot_map, self._management, self._seeds, self._password_check
-        )
+        self._candidates = Candidates(self._env, self._members, self._seeds, self._password_check)
         self._founding = Founding(
-            self._env, self._outbox, self._members, self._voters, self._slot_map, self._local_copy,
-            self._management, self._seeds, self._announcer, self._roles, self._start_over,
+            self._env, self._outbox, self._members, self._voters, self._local_copy, self._management,
+            self._seeds, self._announcer, self._roles, self._start_over,
         )  # fmt: skip
         self._removal = Removal(self._env, self._outbox, self._members, self._management, self._start_over)
         self._round_ms = self._env.now_ms
@@ -220,7 +217,7 @@ class Discovery:
         me, settings = self._me, self._settings
         hello = Hello(
             *self._outbox.header(), self._seeds.round, seed, address.host,
-            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            self._seeds.standing(),
             profile_of(self._env, self._members), settings.zone,
             settings.ordinal if settings.ordinal >= 0 else None, self._founding.is_ready,
         )  # fmt: skip
@@ -287,7 +284,7 @@ class Discovery:
         me = self._me
         return HelloAck(
             *self._outbox.header(), hello.number, hello.seed, hello.target_host,
-            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            self._seeds.standing(),
             me.hostname, hello.sender in self._members.peers, self._founding.gone,
             _SEEDS_DIFFER if self._password_check.refusal else self.reason,
         )  # fmt: skip
@@ -308,7 +305,7 @@ class Discovery:
             return
         if message.sender == self._me.node_id:
             return  # An answer to a source address on loopback can reach this node itself.
-        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
+        ours = self._seeds.standing()
         # A foreign cluster may contact us at a reused address. So an equal cluster-name is enough only if the
         # sender is one of our seeds. Any other sender must also have the same seed list.
         is_ours = bool(ours.seeds_hash) and has_same_seeds(ours, theirs)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
 from starling.cluster.core.effects import Address, ClusterEvent, ServingChanged, SlotsChanged
-from starling.cluster.core.membership.standing import has_same_seeds, standing_of
+from starling.cluster.core.membership.standing import has_same_seeds
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.state import parts
@@ -32,7 +32,6 @@ class Founding:
     _outbox: parts.Outbox
     _members: parts.Members
     _voters: parts.Voters
-    _slot_map: parts.SlotMap
     _local_copy: parts.LocalCopy
     _management: parts.Management
     _seeds: Seeds
@@ -133,7 +132,7 @@ class Founding:
         if self._is_in_attempt(theirs):
             self._note_phase(sender, theirs.phase)
         elif theirs.phase is Phase.MEMBER and answer.seed and not is_seed:
-            ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
+            ours = self._seeds.standing()
             if has_same_seeds(ours, theirs):
                 self._abandon(f"seed {answer.seed} belongs to another cluster")
         if sender not in self._management.founding_seeds or not self._seeds.is_fresh(answer):
@@ -263,10 +262,7 @@ class Founding:
 
     def _notify(self, node_ids: Iterable[str]) -> None:
         members, outbox = self._members, self._outbox
-        standing = replace(
-            standing_of(self._env, members, self._slot_map, self._management, self._seeds.hash),
-            phase=Phase.MEMBER,
-        )
+        standing = replace(self._seeds.standing(), phase=Phase.MEMBER)
         notice = HelloAck(*outbox.header(), 0, "", "", standing, is_member=True)
         for node_id in node_ids:
             if node_id != self._me.node_id and node_id in members.peers:

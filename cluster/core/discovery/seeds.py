@@ -12,9 +12,10 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.effects import Address, ResolveSeed
+from starling.cluster.core.membership.standing import standing_of
 from starling.cluster.core.state import parts
 from starling.cluster.spec.seeds import SeedName, ip_address_of, parse_seeds
-from starling.protocol.gossip.discovery import HelloAck
+from starling.protocol.gossip.discovery import HelloAck, Standing
 
 ADDRESSES_MAX = 4
 """A name with more addresses is a service in front of many nodes, and serves only for joining."""
@@ -71,6 +72,9 @@ class Seeds:
 
     def __len__(self) -> int:
         return len(self._seeds)
+
+    def standing(self) -> Standing:
+        return standing_of(self._env, self._members, self._slot_map, self._management, self.hash)
 
     def read_directive(self) -> None:
         """Adopts the current value of cluster-seeds."""
