@@ -52,10 +52,8 @@ from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import RELEASE_1_4
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
 
-_ID_LENGTH = 40
 _UNSHARDED = "cluster-unsharded:"
 """Precedes the incarnation in an unsharded cluster."""
-_HEX = frozenset("0123456789abcdef")
 _CHUNK_BYTES = 32
 _BITS_OF_BYTE = tuple(tuple(bit for bit in range(8) if byte >> bit & 1) for byte in range(256))
 _CLIENT_FIELDS = ("client-ipv4", "client-ipv6", "client-tcp-port", "client-tls-port")
@@ -329,7 +327,7 @@ class _Parser:
         return int(text)
 
     def _id(self, text: str) -> str:
-        if len(text) != _ID_LENGTH or not _HEX.issuperset(text):
+        if not migration_records.is_id(text):
             raise self._fail(f"bad node id {text[:60]!r}")
         return text
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from starling.cluster.core.data.migration_records import is_id
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip.messages import VERSION_MAX, OpenVote, SyncRecord, VoterList
-
-ID_LENGTH = 40
-_HEX = frozenset("0123456789abcdef")
 
 
 def to_text(records: Iterable[SyncRecord]) -> str:
@@ -88,6 +86,6 @@ def _number(text: str) -> int:
 def ids_from_text(text: str) -> tuple[str, ...]:
     """Parses a comma-separated list of node ids. Raises ValueError."""
     ids = tuple(text.split(",")) if text else ()
-    if not all(len(node_id) == ID_LENGTH and _HEX.issuperset(node_id) for node_id in ids):
+    if not all(map(is_id, ids)):
         raise ValueError("invalid node id")
     return ids
