@@ -57,6 +57,11 @@ class ReplicaDurability:
         return self._write_acks.is_on and self._core.slot_map.can_be_failed_over()
 
 
+def may_write(server: Server, core: Core) -> bool:
+    """Returns whether this node may add to its replication stream."""
+    return core.local_copy.acts_as_primary and server.replication.primary is None and not server.loading
+
+
 def responsive_replicas(world: World, server: Server) -> list[Replica]:
     """Returns the replicas that CLUSTER SETSLOT and the saving of imported keys wait for."""
     oldest_ack_ms = world.now_ms() - SILENT_REPLICA_MS

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.migration.durability import responsive_replicas
+from starling.cluster.node.migration.durability import may_write, responsive_replicas
 from starling.cluster.node.persistence.aof import ON
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.world import World
@@ -79,10 +79,8 @@ class ImportSaver:
         return self._number
 
     def _may_request(self) -> bool:
-        server = self._server
         # During a pause, as for a manual failover, the replication offset must stand still.
-        is_busy = server.loading or server.paused(writes=True)
-        return self._core.local_copy.acts_as_primary and server.replication.primary is None and not is_busy
+        return may_write(self._server, self._core) and not self._server.paused(writes=True)
 
     def _add(self, number: int) -> _Request:
         server = self._server

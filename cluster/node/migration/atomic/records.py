@@ -10,7 +10,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_commands import MigrationsDurable
 from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.migration.durability import ReplicaDurability
+from starling.cluster.node.migration.durability import ReplicaDurability, may_write
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
@@ -50,11 +50,7 @@ class MigrationRecords:
             self._written.clear()
             self._new_copies.clear()
             return
-        if (
-            not core.local_copy.acts_as_primary
-            or self._server.replication.primary is not None
-            or self._server.loading
-        ):
+        if not may_write(self._server, core):
             return
         if self._written_version != core.slot_map.migrations_version:
             self._write()

@@ -8,7 +8,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.server_reports import MarksReplicated
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.setslot_batch import Setslot, SetslotBatch
-from starling.cluster.node.migration.durability import REPLICA_WAIT_MS, ReplicaDurability
+from starling.cluster.node.migration.durability import REPLICA_WAIT_MS, ReplicaDurability, may_write
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -57,17 +57,9 @@ class OpenSlots:
 
     def update(self) -> None:
         """Replicates any changes of MIGRATING and IMPORTING states, before the next request runs."""
-        if not self._core.me.is_replica and self._may_write():
+        if may_write(self._server, self._core):
             self._publish()
         self.check()
-
-    def _may_write(self) -> bool:
-        server = self._server
-        return (
-            self._core.local_copy.acts_as_primary
-            and server.replication.primary is None
-            and not server.loading
-        )
 
     def _publish(self) -> None:
         core, state = self._core, self._state
@@ -104,7 +96,7 @@ class OpenSlots:
         TIMEOUT, if it has one.
         """
         core, before = self._core, self._offset
-        if self._may_write():
+        if may_write(self._server, self._core):
             self._publish()
         # No slot state changed and the slot is not open here, so there is nothing to wait for. This covers
         # nodes that take no part in the migration, and the source of a finished migration, which keeps its
@@ -147,7 +139,7 @@ class OpenSlots:
     def check(self) -> None:
         """Replies to the blocked SETSLOT commands that replicas have acknowledged or that have timed out."""
         core = self._core
-        if (self._state.in_doubt.by_slot or self._lost_ms) and self._may_write():
+        if (self._state.in_doubt.by_slot or self._lost_ms) and may_write(self._server, self._core):
             self._expire_doubts()
         self._reported &= core.slot_map.marks.accepted
         is_published = core.slot_map.marks.accepted and self._state.marks == core.slot_marks()
