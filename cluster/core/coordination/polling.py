@@ -44,7 +44,7 @@ class Polling:
         self.term = self._management.saved.term
         self.agreed = NO_RECORD
         self._contacts: dict[str, _Contact] = {}
-        self._progress = Progress(reason="the coordinator has just been elected", step=self._inherited.step)
+        self.progress = Progress(reason="the coordinator has just been elected", step=self._inherited.step)
         self._shared = self._staged = NO_STAMP
         self._version = 0
         """Counts the changes that members must hear of before their next regular poll."""
@@ -166,13 +166,9 @@ class Polling:
 
     # Polls
 
-    @property
-    def progress(self) -> Progress:
-        return self._progress
-
     def publish(self, progress: Progress) -> None:
         """Sets the summary that polls carry. A mere change of its texts waits for the regular polls."""
-        before, self._progress = self._progress, progress
+        before, self.progress = self.progress, progress
         self._version += replace(before, reason=progress.reason, warnings=progress.warnings) != progress
 
     def announce_shared(self, agreed: Stamp, staged: Stamp) -> None:
@@ -229,7 +225,5 @@ class Polling:
         record = self.record if self._lacks_record(node_id, report) else None
         header, number = self._messenger.header(), self.record.number
         news = None if has_config else config
-        poll = Poll(
-            *header, contact.sent_ms, number, self._progress, record, news, self._shared, self._staged
-        )
+        poll = Poll(*header, contact.sent_ms, number, self.progress, record, news, self._shared, self._staged)
         self._messenger.send(node_id, poll)

@@ -8,7 +8,8 @@ views part by part, and sends only the parts that differ.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from functools import reduce
+from operator import xor
 
 PART_BITS_MAX = 10
 PARTS_MAX = 1 << PART_BITS_MAX
@@ -44,7 +45,7 @@ class ViewHash:
         width = PARTS_MAX // count
         if width == 1:
             return tuple(self._parts)
-        return tuple(_xor(self._parts[first : first + width]) for first in range(0, PARTS_MAX, width))
+        return tuple(reduce(xor, self._parts[first : first + width]) for first in range(0, PARTS_MAX, width))
 
 
 def digest(text: str) -> int:
@@ -67,10 +68,3 @@ def part_bounds(part: int, count: int) -> tuple[str, str]:
 def parts_for(members: int, each: int) -> int:
     """Returns the power of two that splits the node ids into ranges of about `each` members."""
     return min(PARTS_MAX, 1 << max(0, (members // each).bit_length() - 1))
-
-
-def _xor(values: Iterable[int]) -> int:
-    found = 0
-    for value in values:
-        found ^= value
-    return found

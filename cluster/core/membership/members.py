@@ -130,7 +130,7 @@ class Membership:
         if self._management.refuses_members:
             raise CommandRefused("ERR This node is founding a cluster or has just been removed from one")
         self._offered_id = ""
-        self._start_handshake(host, command)
+        self._start_handshake(host, command.port, command.bus_port)
 
     def join(self, address: Address, cluster_id: str) -> None:
         """Starts a handshake with a member that discovery has found, unless one is under way."""
@@ -138,17 +138,15 @@ class Membership:
             text = f"Joining cluster {cluster_id or 'without an id'} through {address.host}:{address.port}"
             self._outbox.trace("notice" if self._management.is_blank else "verbose", f"{text} (cluster bus)")
             self._offered_id = cluster_id
-            self._start_handshake(address.host, MeetCommand(address.host, 0, address.port))
+            self._start_handshake(address.host, 0, address.port)
 
-    def _start_handshake(self, host: str, command: MeetCommand) -> None:
+    def _start_handshake(self, host: str, port: int, bus_port: int) -> None:
         for peer in self._members.peers.values():
-            if peer.handshake and self._is_at(peer, host, command):
+            if peer.handshake and (peer.host, peer.port, peer.bus_port) == (host, port, bus_port):
                 peer.handshake_since_ms = self._env.now_ms
                 return
-        peer = Peer(
-            make_node_id(self._env.rng), host, command.port, command.bus_port, handshake=True,
-            handshake_since_ms=self._env.now_ms,
-        )  # fmt: skip
+        node_id = make_node_id(self._env.rng)
+        peer = Peer(node_id, host, port, bus_port, handshake=True, handshake_since_ms=self._env.now_ms)
         self._members.add(peer)
         self._next_meet_ms = self._env.now_ms
 
@@ -156,10 +154,6 @@ class Membership:
         for peer in self._members.peers.values():
             if peer.handshake:
                 peer.handshake_since_ms = self._next_meet_ms = self._env.now_ms
-
-    @staticmethod
-    def _is_at(peer: Peer, host: str, command: MeetCommand) -> bool:
-        return peer.host == host and peer.port == command.port and peer.bus_port == command.bus_port
 
     def deadline_ms(self) -> int | None:
         return self._next_meet_ms

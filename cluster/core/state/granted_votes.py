@@ -100,7 +100,8 @@ class GrantedVotes:
         """Returns the epoch of our latest failover vote about this primary's slots, whether the candidate was
         a replica or the primary itself.
         """
-        return _latest(self._votes[primary_id].values(), self._permanent_fences.get(primary_id, 0))
+        epochs = (vote.epoch for vote in self._votes[primary_id].values())
+        return max([self._permanent_fences.get(primary_id, 0), *epochs])
 
     def is_against(self, primary: Peer) -> bool:
         """Returns whether a vote for a replica to replace this primary is above the primary's config epoch.
@@ -129,7 +130,3 @@ class GrantedVotes:
             if is_usable and each not in (primary.node_id, candidate_id):
                 return each
         return ""
-
-
-def _latest(votes: Iterable[_Vote], at_least: int) -> int:
-    return max([at_least, *(vote.epoch for vote in votes)])

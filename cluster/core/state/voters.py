@@ -146,10 +146,6 @@ class Voters:
         """Returns whether a majority must include the primary being replaced, as with one or two voters."""
         return len(self.ids) <= 2
 
-    def list_for_request(self) -> VoterList | None:
-        """Returns the list that a candidate must show to its voters."""
-        return self.unsharded_list
-
     def newer_than(self, shown: VoterList | None) -> VoterList | None:
         """Returns our list if the one that a candidate has shown is too old to win by."""
         ours = self.unsharded_list

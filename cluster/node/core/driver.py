@@ -128,11 +128,6 @@ class CoreDriver:
         }
 
     @property
-    def is_config_saved(self) -> bool:
-        """False while nodes.conf is out of date because it could not be written."""
-        return not self._files.error
-
-    @property
     def is_durable(self) -> bool:
         """Whether every durable change so far is on disk."""
         has_no_effects = self._core.is_settled and not self._settling

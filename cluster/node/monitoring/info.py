@@ -90,7 +90,7 @@ class NodeInfo:
                 "cluster_loop_lag_max_ms": self.cron.lag_max_ms,
             }
             if self.cluster is not None:
-                lags["cluster_config_save_status"] = "ok" if self.cluster.driver.is_config_saved else "err"
+                lags["cluster_config_save_status"] = "err" if self.cluster.driver.save_error else "ok"
                 lags["cluster_node_health"] = self.cluster.core.me.health.label
                 lags["cluster_data_state"] = self.cluster.core.local_copy.data.state.label
                 lags |= self._unstored_fields()

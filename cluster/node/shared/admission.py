@@ -163,7 +163,7 @@ class ClientAdmission:
         """Whether there is any sign that the cluster shares something, even if this node has no copy."""
         shared, recorded = self._core.shared, self._core.management.saved.record.shared
         signs = (shared.content, shared.store.staged, shared.catch_up.needed, recorded)
-        return self._precedence.has_file or any(each is not None and each.version for each in signs)
+        return self._precedence.file.exists or any(each is not None and each.version for each in signs)
 
     def _never_waits(self, session: Session, spec: CommandSpec) -> bool:
         if session.origin.is_sentinel:

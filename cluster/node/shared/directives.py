@@ -30,7 +30,7 @@ def preset_directives(
         if key[0] == Kind.DIRECTIVE and key in precedence.own and key[1] not in _APPLIED_LATER:
             with suppress(ChangeRefused):  # apply_directive() reports it.
                 options.assign(key[1].decode(), as_text(precedence.wanted(content, key) or b""))
-    has_lost_content = precedence.has_file and not content.version
+    has_lost_content = precedence.file.exists and not content.version
     if (options.appendonly and APPENDONLY in content.entries) or has_lost_content:
         # A node that stopped before its first AOF was complete must load its RDB file, or it would start
         # with old data or none. It switches the AOF on afterwards. Without the shared state, the node

@@ -151,7 +151,7 @@ class JoinPasswords:
             return False
         if self._stale_since_ms is None:
             self._stale_since_ms = core.now_ms
-        has_sign = has_password if core.shared.content.version else self._precedence.has_file
+        has_sign = has_password if core.shared.content.version else self._precedence.file.exists
         is_early = core.now_ms - self._stale_since_ms < CLIENT_WAIT_MS
         return is_early or has_sign or core.shared.catch_up.needed is not None
 

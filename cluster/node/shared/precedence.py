@@ -68,10 +68,6 @@ class Precedence:
                 text = f"The {label(key)} was removed from this node's configuration, but is still shared."
                 self._log("warning", text)
 
-    @property
-    def has_file(self) -> bool:
-        return self.file.exists
-
     def has_password(self) -> bool:
         self.tracker.read_files()
         written = (self.file.written.get(key, {}) for key in default_user.sources(DEFAULT_USER))

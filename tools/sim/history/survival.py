@@ -28,7 +28,7 @@ def may_disturb(state: RunState) -> bool:
 def may_crash(state: RunState, machine: Machine) -> bool:
     """Returns whether the node may lose the data that it has only in memory."""
     driver = machine.node.cluster.driver if machine.node.cluster else None
-    if not (machine.has_joined or machine.is_self_managing) and driver and not driver.is_config_saved:
+    if not (machine.has_joined or machine.is_self_managing) and driver and driver.save_error:
         return False  # The crash would undo a CLUSTER RESET, and bring back a forgotten node.
     if not machine.is_up or state.any_crash:
         return machine.is_up

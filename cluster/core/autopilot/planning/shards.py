@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from starling.cluster.core.autopilot.planning.spread import Zones
 from starling.cluster.core.autopilot.snapshot import Liveness, Member, Snapshot
@@ -14,10 +14,6 @@ def is_up(member: Member) -> bool:
 
 def is_down(member: Member) -> bool:
     return member.liveness is Liveness.DOWN
-
-
-def zones_of(members: Iterable[Member]) -> Zones:
-    return tuple(sorted(member.zone for member in members))
 
 
 class Shard:
@@ -45,7 +41,7 @@ class Shard:
         self.active = [each for each in wanted if not is_down(each)]
         # Keeping a dead member's place saves a full sync, which costs nothing in a shard without data.
         self.placed = wanted if primary.slots else self.active
-        self.zones = zones_of(self.placed)
+        self.zones: Zones = tuple(sorted(each.zone for each in self.placed))
 
     @property
     def name(self) -> str:

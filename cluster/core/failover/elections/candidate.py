@@ -304,7 +304,7 @@ class Candidate:
             primary.config_epoch,
             primary.owned,
             self._manual.can_start,
-            self._voters.list_for_request(),
+            self._voters.unsharded_list,
         )
         for voter in self._request.next_round(skip=self._voters.settled(self._voted_out())):
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.

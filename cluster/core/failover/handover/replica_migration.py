@@ -65,10 +65,8 @@ class SpareReplicas:
         """
         me = self._me
         allowed = self._management.allows_replica_migration and self._slot_map.is_ok and me.is_replica
-        return allowed and len(self._members.replica_index.of(me.primary_id or "")) > max(1, self._barrier())
-
-    def _barrier(self) -> int:
-        return self._env.settings.migration_barrier
+        kept = max(1, self._env.settings.migration_barrier)
+        return allowed and len(self._members.replica_index.of(me.primary_id or "")) > kept
 
     def _is_orphaned(self, primary: Peer) -> bool:
         return primary.wants_replicas and not primary.failed and not self._working(primary.node_id)
@@ -84,7 +82,10 @@ class SpareReplicas:
 
     def _should_migrate(self) -> bool:
         ours = self._working(self._me.primary_id or "")
-        if sum(node_id not in self._members.failing for node_id in ours) <= self._barrier():
+        if (
+            sum(node_id not in self._members.failing for node_id in ours)
+            <= self._env.settings.migration_barrier
+        ):
             return False
         groups = [
             self._working(primary_id)

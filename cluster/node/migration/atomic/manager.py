@@ -192,7 +192,7 @@ class Migrations:
         self._tasks[job.task.id] = job.task
         self._router.add(job)
         if job.task.is_export:
-            self._export_started(job.task)
+            self._server.maintenance.export_started(job.task.id, job.task.slots)
 
     def job_ended(self, job: Job) -> None:
         task = job.task
@@ -202,18 +202,10 @@ class Migrations:
             self._tasks[task.id] = task
         self._ended_bytes[task.is_export] += task.sent_bytes
         if task.started_ms >= 0 and task.is_export:
-            self._export_ended(task)
+            self._server.maintenance.export_ended(task.id)
         elif task.started_ms < 0 and job.is_verified:
             self._log("warning", f"Slot migration {task.id} did not start: {task.error}")
         self._forget_old_tasks()
-
-    def _export_started(self, task: MigrationTask) -> None:
-        """Called on the source when the target has accepted a migration."""
-        self._server.maintenance.export_started(task.id, task.slots)
-
-    def _export_ended(self, task: MigrationTask) -> None:
-        """Called on the source when a migration that had started has completed, failed or been cancelled."""
-        self._server.maintenance.export_ended(task.id)
 
     def _forget_old_tasks(self) -> None:
         options = self._server.options
