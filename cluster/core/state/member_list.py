@@ -199,15 +199,7 @@ class Owners:
         self._ids = base.owner_ids
         self._shared = True
 
-    @overload
-    def __getitem__(self, slot: int) -> Peer | None: ...
-
-    @overload
-    def __getitem__(self, slot: slice) -> list[Peer | None]: ...
-
-    def __getitem__(self, slot: int | slice) -> Peer | list[Peer | None] | None:
-        if isinstance(slot, slice):
-            return [self._peers.get(node_id) for node_id in self._ids[slot]]
+    def __getitem__(self, slot: int) -> Peer | None:
         node_id = self._ids[slot]
         return self._peers.get(node_id) if node_id else None
 

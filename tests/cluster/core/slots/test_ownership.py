@@ -31,7 +31,7 @@ claims = st.lists(
 
 
 def owners(core: Core) -> list[str | None]:
-    return [peer.node_id if peer else None for peer in core.owners[:13]]
+    return [core.owners.id_of(slot) or None for slot in range(13)]
 
 
 def expire_expected_slots(core: Core) -> None:

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from itertools import islice
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -85,7 +87,7 @@ def test_the_owner_table_is_copied_on_write() -> None:
     owners, untouched = Owners(peers, shared), Owners(PeerTable(shared), shared)
     owners.assign(from_slots((1, 2)), IDS[4])
     owners.assign(from_slots((7,)), "")
-    assert [peer.node_id if peer else "" for peer in owners[:4]] == [IDS[1], IDS[4], IDS[4], ""]
+    assert [peer.node_id if peer else "" for peer in islice(owners, 4)] == [IDS[1], IDS[4], IDS[4], ""]
     assert owners[7] is None
     assert owners[1] is peers[IDS[4]]
     assert owners.among(from_slots((0, 1, 7, 9))) == {IDS[1], IDS[4]}

@@ -44,8 +44,8 @@ def test_loaded_partition_matches_a_simulated_one(seed: int) -> None:
         assert other.me.is_replica == core.me.is_replica
         assert _failed(other) == _failed(core)
         assert _ids(other, lambda peer: peer.stale()) == _ids(core, lambda peer: peer.stale())
-        assert [peer and peer.node_id for peer in other.owners[:]] == [
-            peer and peer.node_id for peer in core.owners[:]
+        assert [peer and peer.node_id for peer in other.owners] == [
+            peer and peer.node_id for peer in core.owners
         ]
         # A replica does not vote, and detects unreachable nodes one at a time.
         assert other.members.failing.keys() <= core.members.failing.keys()
