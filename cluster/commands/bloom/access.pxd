@@ -4,5 +4,4 @@ from starling.cluster.store.bloom.layout cimport allocate
 from starling.cluster.store.bloom.value_type cimport BloomFilter
 
 cpdef BloomFilter existing(Context ctx, bytes key)
-cpdef BloomFilter for_write(Context ctx, bytes key)
 cpdef BloomFilter store_empty(Context ctx, bytes key, tuple plan)

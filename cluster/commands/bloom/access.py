@@ -26,11 +26,6 @@ def existing(ctx: Context, key: bytes) -> BloomFilter:
     return bloom
 
 
-def for_write(ctx: Context, key: bytes) -> BloomFilter | None:
-    """Returns the filter at a key, or None if the key is missing."""
-    return ctx.db.typed_for_write(key, BloomFilter)
-
-
 def store_empty(ctx: Context, key: bytes, plan: Blueprint) -> BloomFilter:
     check_allocation(ctx, 0, plan[0])
     try:

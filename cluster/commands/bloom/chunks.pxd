@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.commands.bloom.access cimport existing, for_write, store_empty
+from starling.cluster.commands.bloom.access cimport existing, store_empty
 from starling.cluster.commands.tokens cimport int64
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.bloom.membership cimport locate

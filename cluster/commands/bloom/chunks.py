@@ -5,19 +5,12 @@ The first chunk has the headers. The iterator that goes with another is 1 plus t
 
 from __future__ import annotations
 
-from starling.cluster.commands.bloom.access import (
-    NOT_FOUND,
-    existing,
-    for_write,
-    reading,
-    store_empty,
-    writing,
-)
+from starling.cluster.commands.bloom.access import NOT_FOUND, existing, reading, store_empty, writing
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.membership import locate
-from starling.cluster.store.bloom.value_type import parse_headers
+from starling.cluster.store.bloom.value_type import BloomFilter, parse_headers
 from starling.protocol.resp.types import OK, Reply
 
 _CHUNK_BYTES = 16 << 20
@@ -48,7 +41,7 @@ def _scan(ctx: Context, key: bytes, text: bytes) -> Reply:
 
 def _load(ctx: Context, key: bytes, text: bytes, chunk: bytes) -> Reply:
     iterator = int64(text, "ERR Second argument must be numeric")
-    bloom = for_write(ctx, key)
+    bloom = ctx.db.typed_for_write(key, BloomFilter)
     if bloom is None:
         if iterator != 1:
             raise CommandError(NOT_FOUND)

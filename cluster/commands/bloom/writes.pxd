@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.commands.allocations cimport allocation_refusal, check_allocation
 from starling.cluster.commands.arguments cimport float64
-from starling.cluster.commands.bloom.access cimport for_write, store_empty
+from starling.cluster.commands.bloom.access cimport store_empty
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.bloom.membership cimport add, contains, item_count, totals

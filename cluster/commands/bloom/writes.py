@@ -10,7 +10,6 @@ from starling.cluster.commands.bloom.access import (
     NO_MEMORY,
     NOT_FOUND,
     PER_ITEM,
-    for_write,
     store_empty,
     writing,
     wrong_arity,
@@ -96,7 +95,7 @@ def _reserve(
             raise CommandError("ERR expansion should be greater or equal to 1")
         if _is_client(ctx) and expansion > _EXPANSION_MAX:
             raise CommandError("ERR bad expansion")
-    if for_write(ctx, key) is not None:
+    if ctx.db.typed_for_write(key, BloomFilter) is not None:
         raise CommandError("ERR item exists")
     _create(ctx, key, error_rate, capacity, expansion, scales)
     ctx.changed(key, b"bf.reserve")
@@ -130,7 +129,7 @@ def _insert(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
         raise wrong_arity(ctx)
     if not 0 < error_rate < 1 or capacity < 1 or (not 0 < expansion <= _EXPANSION_MAX and _is_client(ctx)):
         raise CommandError("Bad argument received")
-    bloom = for_write(ctx, key)
+    bloom = ctx.db.typed_for_write(key, BloomFilter)
     if bloom is None:
         if not creates:
             raise CommandError(NOT_FOUND)
@@ -165,7 +164,7 @@ def _plan(error_rate: float, capacity: int, expansion: int, scales: bool) -> Blu
 
 
 def _found_or_default(ctx: Context, key: bytes) -> BloomFilter:
-    bloom = for_write(ctx, key)
+    bloom = ctx.db.typed_for_write(key, BloomFilter)
     return _create(ctx, key, _ERROR_RATE, _CAPACITY, _EXPANSION, scales=True) if bloom is None else bloom
 
 
