@@ -143,7 +143,7 @@ def _write_value(writer: Writer, value: Any, kind: int) -> None:
 
 def has_field_expiry(value: Value) -> bool:
     """Whether the value is a hash in which a field has a TTL."""
-    return isinstance(value, ExpiringHash) and value.next_ms != 0
+    return isinstance(value, ExpiringHash) and value.earliest_ms() != 0
 
 
 def value_needs(value: Value, version: int) -> bool:

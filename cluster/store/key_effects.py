@@ -33,7 +33,7 @@ SNAPSHOT_ELEMENTS_MAX: Final = 128
 
 _READS: Final = frozenset(
     ("at", "copy", "draw", "encoding", "entry", "flat", "get", "items", "last_live_id", "lex_bounds",
-     "lowest_id", "names", "range", "rank", "scan", "score", "score_bounds", "range_reply", "slice")
+     "lowest_id", "names", "range", "rank", "score", "range_reply", "slice")
 )  # fmt: skip
 """Collection methods that neither modify the value nor return anything through which it can be modified."""
 

@@ -128,10 +128,6 @@ class ExpiringHash(Hash):
                 earliest_ms = at_ms
         return earliest_ms
 
-    @property
-    def next_ms(self) -> int:
-        return self.earliest_ms()
-
     def indexed_at_ms(self) -> int:
         """Returns when active expiry (FieldExpiry) will visit this hash. No field expires earlier.
 

@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.store.values.field_table cimport FieldTable
 from starling.cluster.store.values.packed cimport Packed
-from starling.cluster.store.values.sampling cimport random_indexes, scan_stop
+from starling.cluster.store.values.sampling cimport scan_stop
 from starling.protocol.rdb.source cimport Source
 from starling.protocol.rdb.writer cimport Writer
 from starling.protocol.resp.builder cimport ReplyBuilder

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import ItemsView, Iterable, Iterator, Mapping
 from itertools import chain
-from random import Random
 from typing import Self
 
 from starling.cluster.store.key_entry import register_packed_type
 from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 from starling.cluster.store.values.packed import Packed
-from starling.cluster.store.values.sampling import random_indexes, scan_stop
+from starling.cluster.store.values.sampling import scan_stop
 from starling.cluster.store.values.signals import handle_signals
 from starling.cluster.store.values.views import BATCH, FieldsView, in_batches
 from starling.protocol.rdb import codes
@@ -270,17 +269,6 @@ class Hash(Packed):
             return 0, size
         stop = scan_stop(cursor, size)
         return max(0, stop - count), stop
-
-    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one HSCAN step. Returns the next cursor and fields. A small hash takes a single step."""
-        start, stop = self.scan_range(cursor, count)
-        return start, self.field_range(start, stop)
-
-    def draw(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` distinct random fields. A negative `count` gives `-count` fields, possibly
-        repeated.
-        """
-        return self.items_at(random_indexes(random, self.size(), count), with_values=False)
 
     # DUMP payloads and RDB files
 

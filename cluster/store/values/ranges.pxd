@@ -2,12 +2,6 @@ cimport cython
 
 
 @cython.final
-cdef class ScoreRange:
-    cdef public double low, high
-    cdef public bint low_exclusive, high_exclusive
-
-
-@cython.final
 @cython.no_gc
 cdef class LexRange:
     cdef readonly bytes low, high

@@ -1,4 +1,4 @@
-"""Ranges of indexes, scores and members for list and sorted set queries."""
+"""Ranges of indexes and members for list and sorted set queries."""
 
 from __future__ import annotations
 
@@ -10,20 +10,6 @@ def index_range(first: int, last: int, size: int) -> tuple[int, int]:
     if first > last:
         return 0, 0
     return first, last + 1
-
-
-class ScoreRange:
-    """A range of scores. Each bound is inclusive unless its `*_exclusive` flag is set."""
-
-    __slots__ = ("high", "high_exclusive", "low", "low_exclusive")
-
-    def __init__(
-        self, low: float, high: float, low_exclusive: bool = False, high_exclusive: bool = False
-    ) -> None:
-        self.low = low
-        self.high = high
-        self.low_exclusive = low_exclusive
-        self.high_exclusive = high_exclusive
 
 
 class LexRange:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from random import Random
 
 from starling.cluster.store.key_entry import register_packed_type
@@ -11,7 +11,7 @@ from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 from starling.cluster.store.values.member_table import MemberTable
 from starling.cluster.store.values.sampling import random_index, random_indexes, scan_stop
 from starling.cluster.store.values.signals import handle_signals
-from starling.cluster.store.values.views import BATCH, MembersView, in_batches
+from starling.cluster.store.values.views import BATCH, in_batches
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.source import Source
@@ -197,11 +197,6 @@ class Set(PackedSet):
         stop = scan_stop(cursor, size)
         return max(0, stop - count), stop
 
-    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one SSCAN step. Returns the next cursor and members. An intset is returned in one step."""
-        start, stop = self.scan_range(cursor, count)
-        return start, self.member_range(start, stop)
-
     def rdb_type(self, version: int) -> int:  # noqa: ARG002 - all versions read these types
         return codes.SET if self.is_converted() else codes.SET_INTSET
 
@@ -240,11 +235,6 @@ class Set(PackedSet):
             if index & 0xFFFF == 0xFFFF:
                 handle_signals()
         self.fill_from(table, limits)
-
-    @property
-    def members(self) -> Mapping[bytes, None]:
-        """A mapping whose keys are the members. Callers must not modify it."""
-        return dict.fromkeys(self.packed_elements()) if self.table() is None else MembersView(self)
 
     def __iter__(self) -> Iterator[bytes]:
         return in_batches(self, self.member_range)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from math import nan
 
 from starling.cluster.store.key_entry import register_packed_type
@@ -18,7 +18,7 @@ from starling.cluster.store.values.packed_scores import (
     pair_score,
     write_pairs,
 )
-from starling.cluster.store.values.ranges import LexRange, ScoreRange
+from starling.cluster.store.values.ranges import LexRange
 from starling.cluster.store.values.ranking import Ranking
 from starling.cluster.store.values.sampling import scan_stop
 from starling.cluster.store.values.scored_list import ScoredList
@@ -188,11 +188,6 @@ class SortedSet(Packed):
             return pair_rank(self, score, member, inclusive)
         return ranking.rank(score, member, inclusive)
 
-    def score_bounds(self, scores: ScoreRange) -> tuple[int, int]:
-        """Returns the ranks (start, stop) of the members within a score range."""
-        start = self.score_rank(scores.low, scores.low_exclusive)
-        return start, max(start, self.score_rank(scores.high, not scores.high_exclusive))
-
     def lex_bounds(self, members: LexRange, reverse: bool = False) -> tuple[int, int]:
         """Returns the ranks (start, stop) of the members within a lexicographic range.
 
@@ -324,11 +319,6 @@ class SortedSet(Packed):
         """Yields (member, score) pairs in ascending order."""
         return in_batches(self, self.slice)
 
-    @property
-    def scores(self) -> Mapping[bytes, float]:
-        """A copy of all members with their scores."""
-        return dict(iter(self))
-
     def at(self, rank: int) -> tuple[bytes, float]:
         """Returns the (member, score) pair at a rank."""
         return self.slice(rank, rank + 1)[0]
@@ -336,18 +326,6 @@ class SortedSet(Packed):
     def names(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         """Like slice(), without the scores."""
         return [member for member, _ in self.slice(start, stop, reverse)]
-
-    def remove_ranks(self, start: int, stop: int) -> list[tuple[bytes, float]]:
-        """Removes the members with ranks in [start, stop) and returns them with their scores."""
-        removed = self.slice(start, stop)
-        if removed:
-            self.delete_ranks(max(0, start), max(0, start) + len(removed))
-        return removed
-
-    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one ZSCAN step. Returns the next cursor and members. A small set takes a single step."""
-        step = ScoredList()
-        return self.collect_scan(step, cursor, count), [step.member_at(index) for index in range(step.count)]
 
 
 def sorted_set_of(members: ScoredList, limits: Limits, packed: bool = False) -> SortedSet:

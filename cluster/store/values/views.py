@@ -1,4 +1,4 @@
-"""Iterators and read-only mappings over hashes and sets, which do not copy a large collection as a whole."""
+"""Iterators over collections and read-only mappings over hashes, which do not copy a large one as a whole."""
 
 from __future__ import annotations
 
@@ -64,39 +64,29 @@ class Computed(Collection[_T]):
         return any(each == item for each in self)
 
 
-class MembersView(Mapping[bytes, Any]):
-    """Maps the members of a set to None."""
+class FieldsView(Mapping[bytes, Any]):
+    """Maps the fields of a hash to their values."""
 
     __slots__ = ("value",)
 
     def __init__(self, value: Any) -> None:
         self.value = value
 
-    def __getitem__(self, member: bytes) -> Any:
-        if member not in self.value:
-            raise KeyError(member)
-
-    def __contains__(self, member: object) -> bool:
-        return isinstance(member, bytes) and member in self.value
-
-    def __iter__(self) -> Iterator[bytes]:
-        members: Iterator[bytes] = iter(self.value)
-        return members
-
-    def __len__(self) -> int:
-        return len(self.value)
-
-
-class FieldsView(MembersView):
-    """Maps the fields of a hash to their values."""
-
-    __slots__ = ()
-
     def __getitem__(self, field: bytes) -> Any:
         found = self.value.get(field)
         if found is None:
             raise KeyError(field)
         return found
+
+    def __contains__(self, field: object) -> bool:
+        return isinstance(field, bytes) and field in self.value
+
+    def __iter__(self) -> Iterator[bytes]:
+        fields: Iterator[bytes] = iter(self.value)
+        return fields
+
+    def __len__(self) -> int:
+        return len(self.value)
 
     def items(self) -> ItemsView[bytes, Any]:
         return _Items(self)
@@ -128,7 +118,7 @@ class ExpiriesView(Mapping[bytes, int]):
         return sum(map(bool, in_batches(self.value, self.value.expiry_range)))
 
     def __bool__(self) -> bool:
-        return bool(self.value.next_ms)
+        return bool(self.value.earliest_ms())
 
 
 class _Items(ItemsView[bytes, Any]):

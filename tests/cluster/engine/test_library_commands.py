@@ -158,7 +158,7 @@ def test_reads_propagate_nothing(size):
     def body(ctx):
         assert isinstance(ctx.db.get(b"h"), Hash)
         assert b"1" in ctx.db.get(b"set")
-        assert len(ctx.db.get(b"z").scores) == ctx.db.get(b"x").length == size
+        assert len(ctx.db.get(b"z").slice(0, size)) == ctx.db.get(b"x").length == size
         assert not ctx.db.get(b"h").delete(b"missing")
         assert not ctx.db.delete(b"missing")
         ctx.db.typed_or_new(b"unused", List)

@@ -9,6 +9,7 @@ import pytest
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, FixedLimits
+from starling.cluster.store.values.sampling import random_indexes
 
 
 def expiring(**expiries: int) -> ExpiringHash:
@@ -21,17 +22,17 @@ def test_conversion_keeps_the_fields_of_a_plain_hash() -> None:
     converted = ExpiringHash.of(plain)
     assert list(converted.items()) == [(b"f", b"v")]
     assert converted.encoding() == "listpackex"
-    assert converted.next_ms == 0
+    assert converted.earliest_ms() == 0
     assert ExpiringHash.of(Hash.from_items([(b"f", b"v" * 65)])).encoding() == "hashtable"
 
 
 def test_fields_expire_in_time_order() -> None:
     value = expiring(late=30, early=10, never=0, between=20)
-    assert value.next_ms == 10
+    assert value.earliest_ms() == 10
     assert not value.is_due(9)
     assert value.purge(20) == [b"early", b"between"]
     assert list(value) == [b"late", b"never"]
-    assert value.next_ms == 30
+    assert value.earliest_ms() == 30
 
 
 def test_set_clears_the_ttl_and_store_keeps_it() -> None:
@@ -45,11 +46,11 @@ def test_set_clears_the_ttl_and_store_keeps_it() -> None:
 def test_ttls_can_be_changed_and_removed() -> None:
     value = expiring(a=10, b=20, c=30)
     value.expire(b"a", 40)
-    assert value.next_ms == 20
+    assert value.earliest_ms() == 20
     assert value.persist(b"b")
     assert not value.persist(b"b")
     value.delete(b"c")
-    assert value.next_ms == 40
+    assert value.earliest_ms() == 40
     assert value.purge(100) == [b"a"]
     assert list(value) == [b"b"]
 
@@ -100,7 +101,7 @@ def test_random_changes_match_a_dict(names: int) -> None:
             for _, name in due:
                 del values[name], times[name]
             assert (dict(value.items()), dict(value.expiries)) == (values, times)
-        assert value.next_ms == min(times.values(), default=0)
+        assert value.earliest_ms() == min(times.values(), default=0)
     assert (value.table() is None) == (names == 8)
 
 
@@ -115,7 +116,6 @@ def test_a_large_hash_keeps_its_fields_and_is_purged_in_steps() -> None:
 
 def test_expired_fields_are_not_drawn() -> None:
     plain = Hash.from_items([(b"a", b"1"), (b"b", b"2")])
-    plain.draw(Random(1), 1)
     value = ExpiringHash.of(plain, {b"a": 10})
     value.purge(10)
-    assert value.draw(Random(1), 5) == [b"b"]
+    assert value.items_at(random_indexes(Random(1), len(value), 5), with_values=False) == [b"b"]

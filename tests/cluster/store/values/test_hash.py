@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from random import Random
-
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,7 +21,7 @@ def test_it_behaves_as_a_dict(steps: list[tuple[bool, bytes, bytes]]) -> None:
             expected[name] = text
         else:
             assert value.delete(name) == (expected.pop(name, None) is not None)
-        assert sorted(value.draw(Random(1), 100)) == sorted(expected)
+        assert value.items_at([*range(len(value))], with_values=False) == list(expected)
         assert (name in value, value.get(name)) == (name in expected, expected.get(name))
     assert list(value.items()) == list(expected.items())
     assert (len(value), list(value)) == (len(expected), list(expected))
@@ -64,13 +62,13 @@ def test_a_copy_is_independent() -> None:
 
 def test_a_listpack_is_scanned_at_once_and_a_hashtable_in_batches() -> None:
     names = [b"%d" % number for number in range(100)]
-    assert Hash.from_items((name, b"") for name in names).scan(0, 10) == (0, names)
+    assert Hash.from_items((name, b"") for name in names).scan_range(0, 10) == (0, len(names))
     big = Hash.from_items(((name, b"") for name in names), SMALL)
     found: list[bytes] = []
     cursor, calls = 0, 0
     while cursor or not calls:
-        cursor, batch = big.scan(cursor, 10)
-        found += batch
+        cursor, stop = big.scan_range(cursor, 10)
+        found += big.field_range(cursor, stop)
         calls += 1
     assert sorted(found) == sorted(names)
     assert calls > 5

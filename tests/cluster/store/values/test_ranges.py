@@ -7,7 +7,7 @@ import math
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.cluster.store.values.ranges import LexRange, ScoreRange
+from starling.cluster.store.values.ranges import LexRange
 from starling.cluster.store.values.sorted_set import SortedSet
 
 member = st.sampled_from([b"a", b"b", b"c", b"d", b""])
@@ -26,7 +26,7 @@ def test_a_score_range_matches_a_reference_filter(
     content: dict[bytes, float], low: float, high: float, low_out: bool, high_out: bool
 ) -> None:
     value = SortedSet.from_items(content.items())
-    start, stop = value.score_bounds(ScoreRange(low, high, low_out, high_out))
+    start, stop = value.score_rank(low, low_out), value.score_rank(high, not high_out)
     expected = [
         (name, points)
         for name, points in ordered(content)

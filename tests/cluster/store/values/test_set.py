@@ -40,7 +40,7 @@ def test_it_behaves_as_a_set(steps: list[tuple[bool, bytes]]) -> None:
 def test_integers_come_in_numerical_order() -> None:
     value = Set.from_items([b"10", b"9", b"-1"])
     assert list(value) == [b"-1", b"9", b"10"]
-    assert value.scan(0, 1) == (0, [b"-1", b"9", b"10"])
+    assert value.scan_range(0, 1) == (0, 3)
 
 
 def test_too_many_members_or_a_non_integer_convert_an_intset() -> None:
@@ -71,9 +71,9 @@ def test_a_copy_is_independent() -> None:
 
 def test_a_big_set_is_scanned_in_batches() -> None:
     members = [b"m%d" % number for number in range(100)]
-    cursor, batch = Set.from_items(members).scan(0, 10)
+    cursor, stop = Set.from_items(members).scan_range(0, 10)
     assert cursor != 0
-    assert 10 <= len(batch) < 100
+    assert 10 <= stop - cursor < 100
 
 
 @given(st.lists(st.tuples(st.booleans(), st.sampled_from(LIMITS_OF_WIDTHS))))

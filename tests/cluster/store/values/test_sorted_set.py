@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, FixedLimits
+from starling.cluster.store.values.scored_list import ScoredList
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.errors import CorruptPayload
@@ -46,16 +47,16 @@ def test_it_behaves_like_a_dict_sorted_by_score(steps: list[tuple[str, bytes, fl
 scores = st.dictionaries(member, score)
 
 
-@given(scores, st.integers(0, 5) | st.just(2**63 - 1), st.integers(0, 5))
-def test_remove_ranks_removes_and_returns_the_range(
-    content: dict[bytes, float], start: int, stop: int
-) -> None:
+@given(scores, st.integers(0, 5), st.integers(0, 5))
+def test_delete_ranks_removes_the_range(content: dict[bytes, float], one: int, other: int) -> None:
     value = SortedSet.from_items(content.items())
     all_of_them = ordered(content)
-    assert value.remove_ranks(start, stop) == all_of_them[start:stop]
+    start, stop = sorted(min(rank, len(value)) for rank in (one, other))
+    assert value.slice(start, stop) == all_of_them[start:stop]
+    value.delete_ranks(start, stop)
     rest = [item for item in all_of_them if item not in all_of_them[start:stop]]
     assert list(value) == rest
-    assert value.scores == dict(rest)
+    assert {name: value.score(name) for name in content if name in value} == dict(rest)
 
 
 def test_conversion_to_skiplist_is_permanent() -> None:
@@ -85,10 +86,11 @@ def test_a_copy_is_independent() -> None:
 
 
 def test_a_listpack_is_scanned_at_once_and_a_skiplist_in_batches() -> None:
-    assert SortedSet.from_items([(b"b", 1.0), (b"a", 2.0)]).scan(0, 1) == (0, [b"b", b"a"])
-    cursor, batch = SortedSet.from_items((b"%d" % one, 0.0) for one in range(200)).scan(0, 10)
-    assert cursor != 0
-    assert 10 <= len(batch) < 200
+    whole, batch = ScoredList(), ScoredList()
+    assert SortedSet.from_items([(b"b", 1.0), (b"a", 2.0)]).collect_scan(whole, 0, 1) == 0
+    assert [whole.member_at(index) for index in range(whole.count)] == [b"b", b"a"]
+    assert SortedSet.from_items((b"%d" % one, 0.0) for one in range(200)).collect_scan(batch, 0, 10) != 0
+    assert 10 <= batch.count < 200
 
 
 def test_a_listpack_stores_negative_zero_as_zero() -> None:
@@ -96,10 +98,10 @@ def test_a_listpack_stores_negative_zero_as_zero() -> None:
     for name, points in ((b"a", -0.0), (b"b", 0.0)):
         value.set(name, points, SMALL)
     value.set(b"b", -0.0, SMALL)
-    assert [str(value.scores[name]) for name in (b"a", b"b")] == ["0.0", "0.0"]
+    assert [str(value.score(name)) for name in (b"a", b"b")] == ["0.0", "0.0"]
     value.set(b"c", -0.0, SMALL)
-    assert str(value.scores[b"c"]) == "-0.0"
-    assert str(SortedSet.from_items([(b"a", -0.0)], SMALL).scores[b"a"]) == "0.0"
+    assert str(value.score(b"c")) == "-0.0"
+    assert str(SortedSet.from_items([(b"a", -0.0)], SMALL).score(b"a")) == "0.0"
 
 
 def loaded(listpack: bytes) -> SortedSet:
