@@ -21,7 +21,6 @@ class Usage(NamedTuple):
     """The process's resource usage as reported by the operating system, for INFO memory, cpu and stats."""
 
     rss_bytes: int
-    rss_peak_bytes: int
     system_memory_bytes: int
     cpu_system_s: float
     cpu_user_s: float

@@ -125,9 +125,3 @@ RESERVE: Final = DescriptorReserve()
 def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:
     """Like os.open(), but uses a spare descriptor if none is left. Also works as open()'s `opener`."""
     return RESERVE.open(lambda: os.open(path, flags | os.O_CLOEXEC, mode))
-
-
-def read_file(path: str | os.PathLike[str]) -> bytes:
-    """Reads a whole file, using a reserved descriptor if necessary. Raises OSError."""
-    with open(path, "rb", buffering=0, opener=open_file) as file:
-        return file.read()

@@ -148,11 +148,9 @@ def signal_on_parent_death(number: signal.Signals) -> bool:
     return prctl is not None and not prctl(_PR_SET_PDEATHSIG, number, 0, 0, 0)
 
 
-def peak_resident_bytes(usage: resource.struct_rusage | None = None) -> int:
-    """Returns this process's peak resident set size, from `usage` if the caller has just measured that.
-    macOS reports it in bytes, and others in kilobytes.
-    """
-    return (usage or resource.getrusage(resource.RUSAGE_SELF)).ru_maxrss * (1 if _IS_MACOS else 1024)
+def peak_resident_bytes() -> int:
+    """Returns this process's peak resident set size. macOS reports it in bytes, and others in kilobytes."""
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if _IS_MACOS else 1024)
 
 
 def reset_peak_of(pid: int) -> bool:

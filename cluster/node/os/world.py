@@ -43,11 +43,7 @@ from starling.cluster.node.os.sockets import (
     stream_socket,
     unix_socket,
 )
-from starling.cluster.node.os.system import (
-    INHERITS_SOCKET_OPTIONS,
-    peak_resident_bytes,
-    raise_descriptor_limit,
-)
+from starling.cluster.node.os.system import INHERITS_SOCKET_OPTIONS, raise_descriptor_limit
 from starling.cluster.node.os.timers import Timers
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.tls_link import TlsLink
@@ -496,7 +492,6 @@ class OsWorld:
         thread = resource.getrusage(_RUSAGE_THREAD)
         return Usage(  # Keywords would double the cost.
             self._resident.size_bytes(),
-            peak_resident_bytes(own),
             self._system_memory_bytes,
             own.ru_stime,
             own.ru_utime,

@@ -37,11 +37,8 @@ class Sharing(Protocol):
     def has_stated(self, key: Key) -> bool:
         """Whether this node remembers a line for the entry, also from before a restart."""
 
-    def sync_libraries(self) -> None:
-        """Loads and deletes libraries to match the shared ones, if this node may write now."""
-
     def keep_libraries(self, keys: Iterable[Key]) -> None:
-        """Exempts libraries that a client has changed on this node from sync_libraries()."""
+        """Exempts libraries that a client has changed on this node from being matched to the shared ones."""
 
     def take_own_users(self, loaded: Users, text: str) -> Plan:
         """Takes the users of ACL LOAD as this node's own. Returns the plan that shares what was edited."""

@@ -350,7 +350,7 @@ class SimWorld(Scheduler):
 
     def usage(self) -> Usage:
         self.errors.check("usage")
-        return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
+        return Usage(0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
     def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
         """Simulates setting oom_score_adj. It changes nothing, but can fail with an injected error."""

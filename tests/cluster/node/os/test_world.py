@@ -4,6 +4,7 @@ import signal
 from contextlib import suppress
 from functools import partial
 
+from starling.cluster.node.os.system import peak_resident_bytes
 from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import run_until
 from tests.support.platforms import needs_linux
@@ -39,7 +40,7 @@ def test_run_returns_the_exit_code_passed_to_stop() -> None:
 
 def test_usage_reports_plausible_memory_and_cpu_figures(world: OsWorld) -> None:
     usage = world.usage()
-    assert 1 << 20 < usage.rss_bytes <= usage.rss_peak_bytes * 1.2
+    assert 1 << 20 < usage.rss_bytes <= peak_resident_bytes() * 1.2
     assert usage.system_memory_bytes > usage.rss_bytes
     assert usage.cpu_user_s > 0
 
