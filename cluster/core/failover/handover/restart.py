@@ -72,6 +72,8 @@ class Restart:
         self._served_id_at_start = ""
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
         self._declined: set[str] = set()
+        self._refused: set[str] = set()
+        """The replicas whose release was refused, until they report after their upgrade."""
         self._replicas_at_start: set[str] = set()
         self._long_absent: set[str] = set()
         """The members that may have been down for any time when this node stopped."""
@@ -186,6 +188,7 @@ class Restart:
         if not local_copy.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = self._env.now_ms, report
+        self._refused.discard(report.node_id)
         if not local_copy.is_comparing_data and self._better_replicas(self.loaded):
             local_copy.begin_comparing(self.loaded.state)
         if local_copy.is_comparing_data:
@@ -208,6 +211,7 @@ class Restart:
         self._local_copy.end_comparing()
         self.loaded = None
         self._reports.clear()
+        self._refused.clear()
 
     def deadline_ms(self) -> int | None:
         is_due = self.loaded is not None and self._local_copy.is_comparing_data
@@ -226,6 +230,7 @@ class Restart:
         self.needs_operator = False
         if self._identity.holder_address:
             return
+        self._refused.update(each.node_id for each in self._members.others if each.is_refused)
         self._drop_expired_reports(loaded)
         better = self._better_replicas(loaded)
         if self._must_wait(better) or self._awaits_upgrade(better):
@@ -257,7 +262,7 @@ class Restart:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._members.peers[node_id].no_failover:
             return "cluster-replica-no-failover or replica-priority 0 is set"
-        if self._members.peers[node_id].is_refused:
+        if node_id in self._refused:
             return "its release is refused"
         data, loaded = self._data(node_id), self.loaded or NO_DATA
         if loaded.state is DataState.DAMAGED:
@@ -281,11 +286,12 @@ class Restart:
         silent.
 
         A running replica repeats its report every second while we refuse its sync. A silent one is therefore
-        down and will not take over.
+        down and will not take over, unless it was refused: we have told the operator to restart that one.
         """
         since_ms = self._env.now_ms - self._timeout_ms() - RECONNECT_MS
         for node_id, (at_ms, _) in list(self._reports.items()):
-            if self._members.get(node_id) is None or (at_ms < since_ms and self._is_better(node_id, loaded)):
+            is_down = at_ms < since_ms and node_id not in self._refused
+            if self._members.get(node_id) is None or (is_down and self._is_better(node_id, loaded)):
                 del self._reports[node_id]
 
     def _timeout_ms(self) -> int:
@@ -389,7 +395,8 @@ class Restart:
         known = (
             each for each in self._decisive_replicas() or self._reports if self._members.get(each) is not None
         )
-        return sorted(each for each in known if self._is_better(each, loaded))
+        better = (each for each in known if self._is_better(each, loaded))
+        return sorted(better, key=lambda each: (each in self._refused, each))  # The first wins a tie.
 
     def _best(self, node_ids: list[str]) -> str:
         best = node_ids[0]
@@ -431,12 +438,11 @@ class Restart:
         """Returns whether a refused replica may have the only best copy. It cannot be asked to take over, and
         would lose that data in the sync after its upgrade if another node had served meanwhile.
         """
-        peers = self._members.peers
-        ids = [self._best(sorted(better, key=lambda each: peers[each].is_refused))] if better else []
+        ids = [self._best(better)] if better else []
         states = (self._local_copy.data.state, *(self._data(each).state for each in self._reports))
         if not any(each.is_complete for each in states):
             ids += sorted(self._replica_ids() - self._reports.keys())  # It may never report, even while up.
-        for peer in (peers[each] for each in ids if peers[each].is_refused):
+        for peer in (self._members.peers[each] for each in ids if each in self._refused):
             self.needs_operator = True
             self._log(
                 "warning",

@@ -38,6 +38,9 @@ def test_it_waits_for_a_refused_replica_that_may_have_newer_data(acks, reports_d
     shard.run(5 * TIMEOUT_MS)
     assert is_down(shard.primary.call("RPUSH", KEY, "lost"))
     shard.replica.start()
+    for _ in range(500):  # The bus shows the upgrade a moment before the replica reports its data.
+        shard.primary.call("SET", f"{KEY}:other", "a client that retries")
+        shard.run(2)
     shard.assert_nothing_lost()
 
 
@@ -99,5 +102,39 @@ def test_a_supported_replica_with_all_data_takes_over_beside_a_refused_one(
     shard.write()
     refuse(shard.replicas[old], monkeypatch, reports_data=reports_data)
     shard.restart(shard.primary)
+    successor = shard.replicas[1 - old]
+    shard.until(lambda: successor.call("LLEN", KEY) == len(shard.written), 10 * TIMEOUT_MS)
+
+
+def stop(shard, host):
+    host.call("SAVE")
+    host.crash()
+    shard.run(4 * TIMEOUT_MS)
+
+
+def test_no_stale_replica_takes_over_while_the_refused_one_is_upgraded(acks, monkeypatch):
+    shard = Shard(1, 2, cluster_write_acks=acks, **AOF)
+    shard.write()
+    old, stale = shard.replicas
+    stop(shard, stale)
+    shard.write()
+    shard.run(500)
+    refuse(old, monkeypatch, reports_data=True)
+    shard.restart(shard.primary, files={})
+    stale.start()
+    shard.run(3 * TIMEOUT_MS)
+    stop(shard, old)
+    monkeypatch.undo()
+    old.start()
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("old", [0, 1])
+def test_a_supported_replica_wins_a_tie_between_restarted_ones(acks, old, monkeypatch):
+    shard = Shard(1, 2, cluster_write_acks=acks, appendonly="yes")
+    shard.write()
+    shard.run(2000)
+    shard.restart(shard.primary, *shard.replicas, files={})
+    refuse(shard.replicas[old], monkeypatch, reports_data=True)
     successor = shard.replicas[1 - old]
     shard.until(lambda: successor.call("LLEN", KEY) == len(shard.written), 10 * TIMEOUT_MS)
