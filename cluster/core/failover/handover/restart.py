@@ -230,7 +230,10 @@ class Restart:
         self.needs_operator = False
         if self._identity.holder_address:
             return
-        self._refused.update(each.node_id for each in self._members.others if each.is_refused)
+        peers = self._members.peers
+        self._refused = {
+            each for each in self._replica_ids() if each in self._refused or peers[each].is_refused
+        }
         self._drop_expired_reports(loaded)
         better = self._better_replicas(loaded)
         if self._must_wait(better) or self._awaits_upgrade(better):

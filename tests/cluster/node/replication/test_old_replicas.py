@@ -138,3 +138,15 @@ def test_a_supported_replica_wins_a_tie_between_restarted_ones(acks, old, monkey
     refuse(shard.replicas[old], monkeypatch, reports_data=True)
     successor = shard.replicas[1 - old]
     shard.until(lambda: successor.call("LLEN", KEY) == len(shard.written), 10 * TIMEOUT_MS)
+
+
+def test_the_wait_ends_when_the_refused_replica_has_left_the_shard(acks, monkeypatch):
+    shard = Shard(3, cluster_write_acks=acks)
+    shard.write()
+    refuse(shard.replica, monkeypatch, reports_data=True)
+    shard.restart(shard.primary)
+    shard.run(3 * TIMEOUT_MS)
+    shard.replica.call("CLUSTER", "REPLICATE", shard.hosts[1].node.core.me.node_id)
+    monkeypatch.undo()
+    shard.restart(shard.replica)
+    shard.until(lambda: not is_down(shard.primary.call("LLEN", KEY)), 10 * TIMEOUT_MS)
