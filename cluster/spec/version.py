@@ -13,7 +13,8 @@ RDB_REDIS_VERSION = "7.4.7"
 OLDEST_RELEASE = "1.4"
 """The oldest release whose nodes may be in a cluster with this one."""
 UPGRADE_ADVICE = (
-    f"Upgrade every node to {OLDEST_RELEASE} first, or stop the whole cluster and start it with this release"
+    f"Bring every node to {OLDEST_RELEASE} first, including any newer one, "
+    "or stop the whole cluster and start it with this release"
 )
 UNSUPPORTED_RELEASE = f"it runs a release before {OLDEST_RELEASE}. {UPGRADE_ADVICE}."
 """Says why a peer is refused, and what to do."""

@@ -60,8 +60,8 @@ def test_the_others_refuse_an_old_primary_replace_it_and_say_what_to_do(advertis
     assert cluster.core("n2").queries.refused_addresses() == ["10.0.0.1:7000"]
     assert all(is_about_capabilities(message) for *_, to, message in cluster.sent if to == "n1")
     assert cluster.warnings("n2") == [
-        "Refusing the node at 10.0.0.1:7000: it runs a release before 1.4. Upgrade every node to 1.4 first, "
-        "or stop the whole cluster and start it with this release."
+        "Refusing the node at 10.0.0.1:7000: it runs a release before 1.4. Bring every node to 1.4 first, "
+        "including any newer one, or stop the whole cluster and start it with this release."
     ]
 
 
