@@ -8,6 +8,7 @@ from typing import Any
 
 from starling.tools.lib.client.connection import Address, Client, ServerError
 from starling.tools.lib.live.monitor import ClusterMonitor, NodeStatus
+from starling.tools.lib.nodes.write_acks import parse_write_acks
 
 _PORTS = {"standalone": "standalone", "standalone-replica": "reads", "sentinel": "Sentinel"}
 """The label of each kind of client port, by the start of its directives."""
@@ -40,6 +41,7 @@ class UnshardedTables:
         in_sync = {each.id: each.in_sync for each in status.members} if status else {}
         primary = next((monitor.of(each) for each in monitor.members if each.slots), None)
         fields = primary.fields if primary and not primary.error else {}
+        acks = parse_write_acks(fields.get("write_acks"))
         return {
             "nodes": {
                 member.id: {
@@ -49,7 +51,8 @@ class UnshardedTables:
                 }
                 for member in monitor.members
             },
-            "write_acks": int(fields.get("write_acks", 0)),
+            "write_acks": acks.required,
+            "waits_for_replicas": acks.is_on,
             "lacks_replicas": fields.get("write_acks_status") == "noreplicas",
             "databases": _databases(fields) if fields else None,
         }

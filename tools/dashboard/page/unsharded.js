@@ -42,9 +42,10 @@ function nodeRow(node, { ports = [], in_sync = null, maxmemory = 0 } = {}, figur
   );
 }
 
-function acknowledgement({ databases, write_acks }) {
+function acknowledgement({ databases, write_acks, waits_for_replicas }) {
   if (!databases) return "";
-  return write_acks ? `writes need ${count(write_acks, "in-sync replica")}` : "replication is asynchronous";
+  if (write_acks) return `writes need ${count(write_acks, "in-sync replica")}`;
+  return waits_for_replicas ? "writes wait for all in-sync replicas" : "replication is asynchronous";
 }
 
 function draw() {

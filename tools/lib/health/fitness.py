@@ -82,7 +82,7 @@ class Fitness:
     def _only_lags(self, replica: MemberStatus) -> bool:
         """With write acks, such a replica leaves the in-sync set, and is then not asked."""
         node = self._report.of(replica)
-        is_asked = replica.link == "up" and not (node.write_acks or self.why_not_well(replica))
+        is_asked = replica.link == "up" and not (node.write_acks.is_on or self.why_not_well(replica))
         is_electable = node.fields.get("cluster_successor_status") in ("ok", "behind")
         return is_asked and is_electable and self.why_not_successor(replica) != NO_FAILOVER
 

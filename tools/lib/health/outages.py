@@ -74,7 +74,7 @@ class _Outages:
         absent = [each for each in voters if each in self._down or self._status.member(each) is None]
         unsaved = self._unsaved([each for each in self._report.members if each.id in voters])
         # With write acks, the voters must also save each change of the in-sync set.
-        needs_votes = dead or any(self._report.of(each).number("write_acks") for each in self._owners)
+        needs_votes = dead or any("write_acks" in self._report.of(each).fields for each in self._owners)
         if voters and 2 * len(absent) >= len(voters):
             yield self._too_few_voters(absent)
         elif voters and needs_votes and 2 * (len(absent) + len(unsaved)) >= len(voters):

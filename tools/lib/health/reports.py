@@ -14,6 +14,7 @@ from starling.tools.lib.nodes.index_usage import index_usage
 from starling.tools.lib.nodes.migrations import SlotMigration
 from starling.tools.lib.nodes.sickness import SICKNESS
 from starling.tools.lib.nodes.topology import Member
+from starling.tools.lib.nodes.write_acks import WriteAcks, parse_write_acks
 from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
 
 _LISTED_MAX = 4
@@ -59,8 +60,10 @@ class NodeReport:
         return int(self.directive("cluster-node-timeout") or _NODE_TIMEOUT_MS) / 1000
 
     @property
-    def write_acks(self) -> int:
-        return self.number("write_acks") or int(self.directive("cluster-write-acks") or 0)
+    def write_acks(self) -> WriteAcks:
+        """Only a primary has the INFO field. `auto` acts as 0 until all members are upgraded."""
+        acks = parse_write_acks(self.fields.get("write_acks") or self.directive("cluster-write-acks"))
+        return WriteAcks() if self.fields.get("cluster_write_acks_waits_for") and not acks.required else acks
 
     @property
     def links(self) -> list[dict[str, str]]:

@@ -47,7 +47,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     shortages = of_kinds(writes.find(report), writes.WRITES_AWAIT_SYNC, writes.TOO_FEW_REPLICAS)
     refusing = {each.nodes[0] for each in shortages}
     for primary in report.owners:  # A wait would not bring a replica that is gone.
-        if primary.id in refusing and 0 < report.of(primary).write_acks <= len(report.replicas(primary)):
+        required = report.of(primary).write_acks.required
+        if primary.id in refusing and 0 < required <= len(report.replicas(primary)):
             text = f"{primary.name} has too few in-sync replicas to accept writes"
             yield writes.WRITES_AWAIT_SYNC.found([primary], text)
 

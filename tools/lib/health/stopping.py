@@ -378,7 +378,9 @@ class _Stop:
         if self._votes_for_successor():
             text += ", and an election needs its vote. The cluster would be down without it"
             yield NEEDS_HANDOVER.found([member], text, command=command)
-        elif not node.write_acks and ("now" in self._modes or node.directive("shutdown-timeout") == "0"):
+        elif not node.write_acks.is_on and (
+            "now" in self._modes or node.directive("shutdown-timeout") == "0"
+        ):
             text += ", and does not wait for its replicas either. Its last writes would be lost"
             yield NEEDS_HANDOVER.found([member], text, command=command)
         else:
@@ -404,7 +406,7 @@ class _Stop:
             f"{directive} needs {needed}. It would refuse writes until that node is back"
         )
         # Beyond this number, the autopilot waits for cluster-replace-after-ms.
-        urgent = min(self._status.shape.replicas, max(1, report.of(primary).write_acks))
+        urgent = min(self._status.shape.replicas, max(1, report.of(primary).write_acks.required))
         # A shape with more replicas needs no pause, so there we wait until the shard is complete.
         takes_spare = self._is_repaired and self._status.shape.replicas <= needed <= urgent
         if takes_spare:
@@ -432,9 +434,9 @@ class _Stop:
     # The voters without the member
 
     def _votes_for_successor(self) -> bool:
-        """With one or two shards, a hand-over needs the primary's own vote, which write acks rule out."""
+        """With one or two shards, a hand-over needs the primary's own vote, unless it requires acks."""
         is_needed = len(self._fitness.voter_ids) <= 2 and not self._fitness.is_unsharded
-        return is_needed and self._member.slots > 0 and not self._node.write_acks
+        return is_needed and self._member.slots > 0 and not self._node.write_acks.required
 
     def _majority(self) -> Iterator[Finding]:
         fitness, member = self._fitness, self._member

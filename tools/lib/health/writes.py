@@ -73,7 +73,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         if "import_stage" in node.fields:
             kind = IMPORT_RUNNING if node.number("import_connected", 1) else IMPORT_INTERRUPTED
             yield kind.found([primary], unfinished_import(primary.name))
-        if 0 < node.number("write_acks") == node.number("connected_slaves") >= len(report.replicas(primary)):
+        if 0 < node.write_acks.required == node.number("connected_slaves") >= len(report.replicas(primary)):
             at_risk.append(primary)
     if at_risk:
         yield _no_extra_replica(report, at_risk)
@@ -86,14 +86,14 @@ def _no_extra_replica(report: ClusterReport, primaries: list[MemberStatus]) -> F
     )
     # Under the autopilot, all shards have the same remedy.
     first, *rest = dict.fromkeys(
-        _addition(report, each, report.of(each).write_acks + 1) for each in primaries
+        _addition(report, each, report.of(each).write_acks.required + 1) for each in primaries
     )
     return NO_EXTRA_REPLICA.found(primaries, text, first, *(replace(each, follows=True) for each in rest))
 
 
 def required_replicas(node: NodeReport) -> tuple[int, str]:
     """Returns how many replicas this node needs to accept writes as a primary, and the directive."""
-    acks = node.write_acks
+    acks = node.write_acks.required
     # Without CONFIG, INFO shows only that at least one replica is needed.
     good = int(node.directive("min-replicas-to-write") or 1) if "min_slaves_good_slaves" in node.fields else 0
     return (acks, "cluster-write-acks") if acks >= good else (good, "min-replicas-to-write")

@@ -45,6 +45,7 @@ from starling.tools.lib.members.form import form, wait_until_healthy
 from starling.tools.lib.members.saving import save_views
 from starling.tools.lib.migration.plan import assign_roles
 from starling.tools.lib.nodes.topology import Member, own_view, view
+from starling.tools.lib.nodes.write_acks import AUTO, parse_write_acks
 
 HOST = "127.0.0.1"
 DEFAULTS = {"bind": HOST, "cluster-node-timeout": "5000", "shutdown-on-sigterm": "failover"}
@@ -487,7 +488,7 @@ class LocalCluster:
         """Returns how long restarted primaries refuse writes: one node timeout, with `cluster-write-acks`."""
         first = self.node_dirs[0]
         timeout_ms = self.setting(first, "cluster-node-timeout")
-        has_acks = self.setting(first, "cluster-write-acks") not in ("", "0")
+        has_acks = parse_write_acks(self.setting(first, "cluster-write-acks") or AUTO).is_on
         return int(timeout_ms) / 1000 if has_acks and timeout_ms.isdecimal() else 0
 
     def _absent_members(self) -> list[Member]:

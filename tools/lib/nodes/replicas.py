@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping
 
 from starling.tools.lib.client.connection import Address, Client, ServerError, info
+from starling.tools.lib.nodes.write_acks import parse_write_acks
 
 _LIMITS = ("cluster-write-acks", "min-replicas-to-write")
 
@@ -54,8 +55,9 @@ def _limits(primary: Client) -> dict[str, int]:
         # Without CONFIG, INFO shows only that at least one replica is needed.
         return {_LIMITS[1]: 1} if "min_slaves_good_slaves" in primary.text("INFO", "replication") else {}
     # Redis has only min-replicas-to-write.
-    found = {pair[0].decode(): int(pair[1]) for pair in pairs if pair}
-    return {name: value for name, value in found.items() if value}
+    acks, good = (pair[1].decode() if pair else "0" for pair in pairs)
+    found = zip(_LIMITS, (parse_write_acks(acks).required, int(good)), strict=True)
+    return {name: value for name, value in found if value}
 
 
 def _describe_limits(limits: Mapping[str, int]) -> str:
