@@ -26,6 +26,7 @@ from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir
 from starling.tools.lib.nodes.topology import Cluster, Member, cluster_info, view
 from starling.tools.testing.health import fetch_view, health_problems
 from tests.support.connecting import USES_TLS, for_redis_py
+from tests.support.durability import like_redis
 from tests.support.process import CLI, output_of
 from tests.support.waiting import until
 
@@ -61,10 +62,12 @@ class RunningCluster:
         tls: bool = False,
         command: Sequence[str] | None = None,
         port: int = 0,
+        real_defaults: bool = False,
         **options: str,
     ) -> None:
-        chosen = {"cluster-node-timeout": str(NODE_TIMEOUT_MS), "save": ""} | options
         command = command or server_command()
+        durability = {} if real_defaults else {"save": "", **like_redis(command)}
+        chosen = {"cluster-node-timeout": str(NODE_TIMEOUT_MS)} | durability | options
         if tuple(command) != NODE_COMMAND:
             # redis-server does not know `shutdown-on-sigterm failover`, which `starling up` sets.
             chosen = {"shutdown-on-sigterm": "default"} | chosen

@@ -13,6 +13,7 @@ from starling.tools.lib.local.layout import Layout
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
+from tests.support.durability import LIKE_REDIS
 
 TIMEOUT_S = 180.0
 POLL_S = 0.2
@@ -72,9 +73,12 @@ class ManagedView:
 class SeededCluster(ManagedView, RunningCluster):
     """Blank nodes in three zones, which find each other and found a cluster."""
 
-    def __init__(self, folder, nodes, *, tls, command=NODE_COMMAND, **options):
+    def __init__(self, folder, nodes, *, tls, command=NODE_COMMAND, real_defaults=False, **options):
         port = free_port(nodes)
-        chosen = {**OPTIONS, "appendonly": "yes", **directives(port, **options)}
+        chosen = {**OPTIONS, "appendonly": "yes", "appendfsync": "everysec"}
+        if real_defaults:
+            chosen = {name: value for name, value in chosen.items() if name not in LIKE_REDIS}
+        chosen |= directives(port, **options)
         self.local = LocalCluster(folder, Layout(port, nodes, 0, chosen, tls), command)
         for index, node_dir in enumerate(self.local.node_dirs):
             node_dir.add_config(f"availability-zone eu-1{'abc'[index % 3]}")

@@ -20,6 +20,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
+from tests.support.durability import options_like_redis
 from tests.support.late_replies import LateReplies
 from tests.support.local import NOW_MS, QuietHost
 from tests.support.oracle import to_argv
@@ -208,7 +209,7 @@ class EngineHarness:
     """
 
     def __init__(self, options: ServerOptions | None = None, core: Core | None = None) -> None:
-        self.options = options or ServerOptions()
+        self.options = options or options_like_redis()
         self.stopwatch = Stopwatch()
         self.clock = Clock(NOW_MS, self.stopwatch)
         self.replication = ShadowedReplication(self.options, random.Random(1), NoLinks())

@@ -22,6 +22,7 @@ from starling.protocol.keyslot import SLOTS
 from starling.protocol.resp.reader import RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
+from tests.support.durability import options_like_redis
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
 from tests.support.stream import NoLinks
@@ -152,7 +153,7 @@ class Local:
         self, *, cluster: bool = False, unsharded: bool = False, protocol: int = 2, now_ms: int = NOW_MS
     ) -> None:
         self.clock = Clock(now_ms)
-        self.options = ServerOptions()
+        self.options = options_like_redis()
         self.options.cluster_unsharded = unsharded
         self.replication = TappedReplication(self.options, random.Random(2))
         self.host = QuietHost(self.clock)

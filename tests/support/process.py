@@ -21,6 +21,7 @@ from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.testing.workspace import Workspace
 from tests.support import connecting
+from tests.support.durability import like_redis
 from tests.support.forking import fork_node
 from tests.support.waiting import until
 
@@ -102,10 +103,14 @@ class Process:
 Start = Callable[..., Process]
 
 
-def ready(start: Start, *arguments: str, **options: Any) -> tuple[Process, redis.Redis]:
+def ready(
+    start: Start, *arguments: str, real_defaults: bool = False, **options: Any
+) -> tuple[Process, redis.Redis]:
     """Starts a node, waits until it accepts connections, and returns it with a client."""
     port = free_port()
-    process = start(*connecting.server_args(port), "--bind", "127.0.0.1", *arguments, **options)
+    durability = {} if real_defaults else like_redis(options.get("command") or ())
+    flags = [arg for name, value in durability.items() for arg in (f"--{name}", value)]
+    process = start(*connecting.server_args(port), "--bind", "127.0.0.1", *flags, *arguments, **options)
     process.wait_for("Ready to accept connections")
     return process, client_of(port)
 

@@ -11,6 +11,7 @@ from typing import Self
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir, start
+from tests.support.durability import like_redis
 from tests.support.oracle import Connection, real_server
 from tests.support.peers import peer_program
 from tests.support.waiting import until
@@ -27,19 +28,26 @@ def command_of(kind: str) -> Sequence[str]:
     return NODE_COMMAND if kind == STARLING else [real_server() if kind == REDIS_7_0 else peer_program(kind)]
 
 
+def _stated(config: str) -> set[str]:
+    return {line.partition(" ")[0] for line in config.splitlines()}
+
+
 class ServerProcess:
     """A server that gives raw replies, and can restart with other arguments or another `command`.
 
     `config` is the text of its config file, and `files` a folder with the data that it starts with.
     """
 
-    def __init__(self, kind, folder, *args, config=None, files=None, command=None, wait=True) -> None:
+    def __init__(
+        self, kind, folder, *args, config=None, files=None, command=None, wait=True, real_defaults=False
+    ) -> None:
         self.kind, self.folder, self.port = kind, folder, free_port()
         self.address = f"{HOST}:{self.port}"
         self.command = command or command_of(kind)
         self._args, self._dir, self._connections = args, NodeDir(folder, self.port), ExitStack()
         self.config = self._dir.config
-        stated = {line.partition(" ")[0] for line in (config or "").splitlines()}
+        self._has_real_defaults = real_defaults
+        stated = _stated(config or "") | ({"save"} if real_defaults else set())
         self._defaults = {name: value for name, value in _DEFAULTS.items() if name not in stated}
         if files:
             shutil.copytree(files, folder, ignore=shutil.ignore_patterns("node.*", "*.conf*"))
@@ -63,11 +71,17 @@ class ServerProcess:
                 values = given[arg[2:]] = []
             else:
                 values.append(arg)
-        options = self._defaults | {name: " ".join(given[name]) for name in given}
+        options = self._defaults | self._durability() | {name: " ".join(given[name]) for name in given}
         self.process = start(self._dir, options, self.command)
         if wait:
             self.client = self.connect()
             until("the load", lambda: not self.do("PING").startswith(b"-LOADING"))
+
+    def _durability(self) -> dict[str, str]:
+        """A flag would override the config file, which CONFIG REWRITE may have changed meanwhile."""
+        stated = _stated(self.config.read_text(errors="replace") if self.config.exists() else "")
+        wanted = {} if self._has_real_defaults else like_redis(self.command)
+        return {name: value for name, value in wanted.items() if name not in stated}
 
     def connect(self, protocol: int = 2) -> Connection:
         """Returns a new connection as soon as the server listens. kill() closes it."""

@@ -12,6 +12,7 @@ from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.endpoints import RawClient
+from tests.support.durability import LIKE_REDIS
 
 HOST = "10.0.0.1"
 PORT = 7000
@@ -20,12 +21,13 @@ PORT = 7000
 class SingleNode:
     """A simulated node at 10.0.0.1:7000. Its clients connect from 10.9.9.9."""
 
-    def __init__(self, **settings: str) -> None:
+    def __init__(self, *, real_defaults: bool = False, **settings: str) -> None:
         """Starts the node. `settings` are directives, written with underscores instead of dashes."""
         self.simulation = Simulation(1)
         self.network = Network(self.simulation)
         self.disk = SimDisk()
         self._settings = settings
+        self._durability = {} if real_defaults else {"save": "", **LIKE_REDIS}
         self._client_world = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)
         self._runs = 0
         self.stopwatch_ns: Callable[[], int] | None = None
@@ -38,7 +40,7 @@ class SingleNode:
         """Starts the node from the files on its disk, with `settings` as overrides. Raises StartError."""
         self._settings |= settings
         options = ServerOptions()
-        defaults = {"port": str(PORT), "protected-mode": "no", "save": ""}
+        defaults = {"port": str(PORT), "protected-mode": "no", **self._durability}
         for name, value in (
             defaults | {key.replace("_", "-"): setting for key, setting in self._settings.items()}
         ).items():

@@ -171,7 +171,7 @@ class Fleet(SimCluster):
     on_log: Callable[[Machine, str], None]  # type: ignore[assignment]
 
     def __init__(self, seed: int, **settings: str) -> None:
-        super().__init__(seed, 0, **settings)
+        super().__init__(seed, 0, real_defaults=False, **settings)
         self.machines: list[Machine] = []
         self.data_slots: set[int] = set()
         """The slots whose keys count as memory. Searching all slots would take most of the run time."""

@@ -20,6 +20,7 @@ from starling.tools.sim.nodes.world import SimDisk, SimWorld
 PORT = 7000
 _CLIENT_HOST = "10.9.9.9"
 _CALL_TIMEOUT_MS = 30_000
+_VOLATILE = {"save": "", "appendonly": "no", "appendfsync": "everysec", "cluster-write-acks": "0"}
 
 
 class NoReplyError(Exception):
@@ -165,13 +166,17 @@ class _Sender(SimEndpoint):
 class SimCluster:
     """A cluster of complete servers on simulated machines with the addresses 10.0.0.1, 10.0.0.2, ..."""
 
-    def __init__(self, seed: int, count: int, **settings: str) -> None:
-        """`settings` are config directives for every node, written with underscores instead of hyphens."""
+    def __init__(self, seed: int, count: int, *, real_defaults: bool = False, **settings: str) -> None:
+        """`settings` are config directives for every node, written with underscores instead of hyphens.
+
+        Without `real_defaults`, the nodes have data files and write acks only if `settings` ask for them.
+        """
         self.simulation = Simulation(seed)
         self.network = Network(self.simulation)
         self.on_log: Callable[[SimHost, str], None] = lambda _host, _line: None
         """Called with each line that a started node logs, in the middle of that node's work."""
         self._settings = settings
+        self._durability = {} if real_defaults else _VOLATILE
         self._client_world = SimWorld(self.simulation, self.network, _CLIENT_HOST, SimDisk(), 0)
         self.hosts = [SimHost(self, f"10.0.0.{number}") for number in range(1, count + 1)]
 
@@ -193,7 +198,7 @@ class SimCluster:
     def options(self, **overrides: str) -> ServerOptions:
         """Builds a node's configuration from the defaults, the cluster's settings and `overrides`."""
         options = ServerOptions()
-        defaults = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", "save": ""}
+        defaults = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", **self._durability}
         for name, value in (
             defaults | {key.replace("_", "-"): arg for key, arg in (self._settings | overrides).items()}
         ).items():
