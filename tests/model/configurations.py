@@ -24,6 +24,8 @@ RULES = (
     "SAVED_EPOCH", "SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE", "SAVED_LIST", "SAVED_SOURCE",
     "SAVED_FAILED_CHECK", "PROVEN_CANDIDATE", "COMPARISON", "NO_EARLY_SYNC", "IN_SYNC_WITNESS",
     "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS",
+    # cluster-write-acks auto
+    "AGREED_SET_ACKS", "PROPOSED_SET_ACKS", "CAUGHT_UP", "LATE_FORGETTING", "LONE_DATA_KEPT",
 )  # fmt: skip
 ANY_EPOCH_ACKS = tuple(each for each in RULES if each not in ("KNOWN_EPOCH", "FRESH_ACKS"))
 """The second safeguards must hold without these two rules, because a crash can make a replica forget the
@@ -32,6 +34,7 @@ epoch.
 GOALS = (
     "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION",
     "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST", "ELECTION_BY_NEW_MEMBERS", "HAND_OVER",
+    "LONE_WRITE", "LONE_WRITE_ON_SUCCESSOR", "SUCCESSOR_OF_LONE_PRIMARY", "LONE_RESTART",
 )  # fmt: skip
 LOST = "write lost"
 
@@ -61,6 +64,8 @@ class Configuration:
     """How often an unsharded cluster's voters may change, and which of nodes 0 to 4 may join or leave."""
     restarts: str = ""
     """For each of up to three successive restarts, the nodes that it may hit."""
+    auto: bool = False
+    """Whether a primary whose agreed record names only itself acknowledges writes."""
     rules: tuple[str, ...] = RULES
     goal: str = ""
     outcome: str = HOLDS
@@ -94,6 +99,7 @@ class Configuration:
             "MEMBER_CHANGES": member_changes,
             "CHANGING": sum(_bitmaps(changing)),
             "RESTARTS": sum(each << 10 * index for index, each in enumerate(_bitmaps(self.restarts))),
+            "AUTO": self.auto,
             "ALL_RULES": self.rules == RULES,
             **{each: each in self.rules for each in RULES},
             **{each: each == self.goal for each in GOALS},
@@ -122,6 +128,11 @@ _RESTART_AND_RIVAL = Configuration("1 0 2", 1, "3", restarts="012")
 _REPLICA_RESTARTS_ANY_EPOCH = replace(_RESTART_AND_RIVAL, restarts="2", rules=ANY_EPOCH_ACKS)
 _VOTER_RESTARTS = replace(_ONE_FAILOVER, restarts="34567")
 _RESTART_IN_EPOCH = Configuration("1 0 2", 0, "345", same_epoch=True, restarts="345")
+_AUTO = Configuration("1", 2, "034", auto=True)
+_AUTO_REELECTION = Configuration("1 0 2", 1, "345", auto=True)
+_AUTO_ONLY_VOTER = Configuration("1 0", 2, "0 1", auto=True)
+_AUTO_RESTARTS = Configuration("1", 2, "3", restarts="012 012", auto=True)
+_AUTO_RESTART_AND_RIVAL = replace(_RESTART_AND_RIVAL, auto=True)
 
 QUICK = {
     "interleaved-reelection": Configuration("1 0", 1, "34567", interleaved=True),
@@ -151,6 +162,9 @@ QUICK = {
     **_GROWING.needs("AGREED_LIST", "RECORD_BEFORE_CHANGE"),
     "three-restarts": _THREE_RESTARTS,
     **_THREE_RESTARTS.needs("COMPARISON", "PROVEN_CANDIDATE"),
+    "auto": _AUTO,
+    **_AUTO.needs("AGREED_SET_ACKS", "PROPOSED_SET_ACKS", "CAUGHT_UP"),
+    **_AUTO.reaches("LONE_WRITE", "SUCCESSOR_OF_LONE_PRIMARY"),
 }
 """What the tests run."""
 
@@ -198,4 +212,25 @@ ALL = {
     **_VOTER_RESTARTS.needs("SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE"),
     "restart-in-epoch": _RESTART_IN_EPOCH,
     **_RESTART_IN_EPOCH.needs("SAVED_EPOCH", outcome="two winners"),
+    # cluster-write-acks auto
+    "auto-two-elections": Configuration("01 012", 2, "034", auto=True),
+    "auto-interleaved": Configuration("1 02", 2, "034", interleaved=True, auto=True),
+    "auto-reelection": _AUTO_REELECTION,
+    **_AUTO_REELECTION.reaches("LONE_WRITE_ON_SUCCESSOR"),
+    "auto-stray-records": Configuration("01 012 012", 2, "3", stray_records=True, auto=True),
+    "auto-withdrawals": replace(_WITHDRAWALS, auto=True),
+    "auto-grant": Configuration("1 2 1", 1, "134", grant=3, auto=True),
+    "auto-voters-replaced": Configuration("1 0", 2, "034 145", auto=True),
+    # The primary's own vote is needed here, as in a manual failover in a cluster of one or two shards.
+    "auto-only-voter": _AUTO_ONLY_VOTER,
+    "auto-two-voters": Configuration("1 02", 2, "03 13", interleaved=True, auto=True),
+    "auto-unsharded": Configuration("1", 2, "012", unsharded=(1, "123"), auto=True),
+    "auto-unsharded-pair": Configuration("1 0", 2, "01", unsharded=(1, "12"), auto=True),
+    "auto-unsharded-restart": Configuration("1", 1, "012", unsharded=(0, ""), restarts="012", auto=True),
+    "auto-restarts": _AUTO_RESTARTS,
+    **_AUTO_RESTARTS.needs("LATE_FORGETTING"),
+    **_AUTO_RESTARTS.reaches("LONE_RESTART"),
+    "auto-only-voter-restarts": replace(_AUTO_RESTARTS, lists="0"),
+    "auto-restart-and-rival": _AUTO_RESTART_AND_RIVAL,
+    **_AUTO_RESTART_AND_RIVAL.needs("LONE_DATA_KEPT"),
 }

@@ -34,6 +34,8 @@
 /* A record has the number 3 * term + version. Record 0 is agreed at the start, and lists both replicas. */
 #define TERM(r)         ((r) / 3)
 #define AUTHOR(r)       candidate[TERM(r)]
+/* A lone record names only its author. Without AUTO it is the empty set, which acknowledges nothing. */
+#define ALONE(n)        (AUTO << (n))
 
 /* A round collects answers, each with its sender's list number. Rounds 1 to 3 are the elections. */
 #define RECORD_ROUND(n) (4 + n)
@@ -79,6 +81,7 @@ bit written, acknowledged, is_over;
 byte unproven;          /* The nodes whose data may lack writes that they have acknowledged. */
 byte comparing;         /* The restarted primaries that do not serve yet. */
 byte chosen;            /* The replicas that such a primary has asked to take over. */
+byte were_alone;        /* The nodes that have been the only in-sync copy. */
 byte last_record[SHARD], last_in_sync[SHARD];
 
 byte running = NOBODY;  /* Unless INTERLEAVED, only this round goes on until it has its majority. */
@@ -162,7 +165,7 @@ inline hear(c) {
 /* In-sync records (in_sync.py and sync_records.py) */
 
 /* A replica joins only if it has all that the primary has acknowledged or inherited. */
-#define READY           (HAS(holders, me) && writer != me -> holders | agreed[me] : 7)
+#define READY           (CAUGHT_UP && HAS(holders, me) && writer != me -> holders | agreed[me] : 7)
 /* It must also have connected, unless it is the absent predecessor. Only restarts depend on that. The model
  * assumes that a connected replica has not missed both of the last two claims. */
 #define REPLICA(n)      ((n != me && candidate[role[n]] == me && role[n] >= basis[role[me]]) << n)
@@ -172,7 +175,8 @@ inline hear(c) {
 #define LAST_RECORD     (RESTARTS -> last_record[me] : proposed[me])
 #define HAS_VERSIONS    (LAST_RECORD != 3 * role[me] + 2)
 #define MAY_PROPOSE(set) (MAY_ACT && proposals < RECORDS && IS_PRIMARY(me) && IS_AT_RISK(me) && \
-    !HAS(set, me) && !(set & ~READY) && ARE_KNOWN(set) && !HAS(comparing, me) && HAS_VERSIONS && \
+    (set == ALONE(me) || set && !HAS(set, me) && !(set & ~READY) && ARE_KNOWN(set)) && \
+    !HAS(comparing, me) && HAS_VERSIONS && \
     (proposed[me] == NOBODY || set != agreed[me] && !IS_PROPOSING))
 
 inline propose(set) {
@@ -181,7 +185,9 @@ inline propose(set) {
 #if RESTARTS
     last_record[me] = proposed[me];
     find_in_sync();
-    last_in_sync[me] = (k -> 0 : (agreed[me] -> agreed[me] : found));
+    ok = k == ALONE(me) && LATE_FORGETTING; /* Until that record is agreed, the last set has every write. */
+    last_in_sync[me] = (ok -> (agreed[me] -> agreed[me] : found) : 0);
+    REMOVE(last_in_sync[me], me);
 #endif
     members[proposed[me]] = k;
     printf("%d proposes record %d of term %d with member bitmap %d\n", me, proposed[me], role[me], k);
@@ -203,7 +209,12 @@ inline check_fences(term) {
 /* Sets `ok` unless this node knows of any attempt to replace the claim. */
 inline check_owner(c) { check_fences(c); ok = ok && MAY_OWN(c) && !(my.records >> 3 * (c + 1)) }
 
-inline agree(n) { agreed[n] = members[proposed[n]]; REMOVE(waiting, n) }
+inline agree(n) {
+    agreed[n] = members[proposed[n]]; REMOVE(waiting, n);
+    WHEN(agreed[n] == BIT(n) && (RESTARTS || SUCCESSOR_OF_LONE_PRIMARY))
+        last_in_sync[n] = 0; ADD(were_alone, n)
+    END
+}
 
 #define IS_NEWS(r)      (members[r] != NOBODY && !(SHARD_RECORD -> my.records >> r : HAS(my.records, r)))
 #if UNSHARDED
@@ -267,6 +278,7 @@ inline win(e) {
     printf("%d is primary at epoch %d\n", me, EPOCH(e));
     REACHED(OVERTAKEN_WINNER, IS_PRIMARY(me) && e - 1 > role[me] && phase[e - 1] == WON);
     REACHED(THIRD_ELECTION, acknowledged && phase[1] == WON && phase[2] == WON);
+    REACHED(SUCCESSOR_OF_LONE_PRIMARY, acknowledged && !IS_PRIMARY(me) && HAS(were_alone, REPLACES(e)));
     REACHED(HAND_OVER, acknowledged && HAS(chosen & unproven, me) && !HAS(holders, REPLACES(e)));
     WHEN(LEARNS_RECORDS && !IS_PRIMARY(me))
         WHEN(WINNER_RECORDS) ADD(my.records, newest[e]) END;
@@ -417,12 +429,20 @@ inline sync() {
 inline write() {
     printf("%d executes the write\n", SOURCE);
     written = true; writer = SOURCE; holders = BIT(SOURCE);
-    sync()
+    WHEN(SOURCE != me) sync() END
 }
 
+/* With AUTO, a write may reach no replica at all. */
+#define MAY_WRITE_ALONE (!written && MAY_ACT && agreed[me] && IS_AT_RISK(me) && \
+    HAS(agreed[me] | members[proposed[me]], me))
+
+#define AWAITED(n)      ((AGREED_SET_ACKS * agreed[n] | PROPOSED_SET_ACKS * members[proposed[n]]) & ~BIT(n))
+
 inline acknowledge() {
-    WHEN(writer != NOBODY && agreed[writer] && !((agreed[writer] | members[proposed[writer]]) & ~confirmed))
+    WHEN(writer != NOBODY && agreed[writer] && !(AWAITED(writer) & ~confirmed))
         printf("%d acknowledges the write\n", writer);
+        REACHED(LONE_WRITE, holders == BIT(writer));
+        REACHED(LONE_WRITE_ON_SUCCESSOR, holders == BIT(writer) && writer != 0);
         REACHED(WRITE_ON_SUCCESSOR, writer != 0);
         REACHED(WRITE_AFTER_REELECTION, role[writer] && IS_REELECTION(role[writer]));
         acknowledged = true; writer = NOBODY; confirmed = 0

@@ -12,7 +12,8 @@ bit truncated;
 
 #define NEXT_TO_RESTART (RESTARTS >> 10 * restarts)
 /* No rule can save a write whose last in-sync copy is lost, and a new record may name just one replica. */
-#define MAY_TRUNCATE    (HAS(holders, me) && holders != BIT(me) && !(truncated && RECORDS))
+#define IS_ONLY_COPY    (holders == BIT(me) || HAS(were_alone, me) && members[last_record[me]] == BIT(me))
+#define MAY_TRUNCATE    (HAS(holders, me) && !IS_ONLY_COPY && !(truncated && RECORDS))
 #define MAY_RESTART(files) (running == NOBODY && HAS(NEXT_TO_RESTART, me) && (files == COMPLETE || \
     files == UNPROVEN && me < SHARD || files == TRUNCATED && MAY_TRUNCATE))
 
@@ -58,7 +59,9 @@ inline compare(set) {
     k = set & (IN_SYNC_WITNESS -> found : 7) & (PROVEN_WITNESS -> ~unproven : 7);
     ok = k || !HAS(unproven, me) || !(found & ~set);
     set = (ok -> (k -> k : set) | BIT(me) : 0);
-    WHEN(set & holders) set = set & (holders | (NO_RIVAL_BRANCH -> 0 : RIVAL_COPIES)) END
+    ok = (AUTO && !found && !HAS(unproven, me) -> LONE_DATA_KEPT : NO_RIVAL_BRANCH);
+    WHEN(set & holders) set = set & (holders | (ok -> 0 : RIVAL_COPIES)) END;
+    REACHED(LONE_RESTART, acknowledged && set == BIT(me) && holders == BIT(me) && HAS(unproven, me))
 }
 
 #define MAY_KEEP(n)     HAS(x, n)

@@ -133,6 +133,9 @@ proctype Member() provided (!is_over) {
         :: ANY_8(MAY_PROPOSE); d_step { proposals++; propose(x) }
         :: d_step { MAY_WRITE -> write() }
         :: d_step { MAY_SYNC -> sync() }
+#if AUTO
+        :: d_step { MAY_WRITE_ALONE -> write() }
+#endif
 #if STRAY_RECORDS
         :: ANY_12(MAY_OVERHEAR); d_step { printf("%d merges record %d\n", name[me], x); ADD(my.records, x) }
 #endif
