@@ -41,6 +41,9 @@ if TYPE_CHECKING:
     from redis.asyncio import RedisCluster as AsyncRedisCluster
 
 _DEFAULTS = {
+    # Without this, a restart would load the AOF that an earlier test has turned on and off.
+    "appendonly": "no",
+    "appendfsync": "everysec",
     "bind": HOST,
     # Replica migration would leave a shard short of replicas in the next test.
     "cluster-allow-replica-migration": "no",
@@ -147,8 +150,9 @@ class Cluster(RunningCluster):
                 "cluster-announce-hostname": HOST,
                 "cluster-preferred-endpoint-type": "hostname",
             }
-        if not options.server and options.replicas:
-            found["cluster-write-acks"] = str(options.write_acks)
+        if not options.server:
+            can_be_met = options.replicas >= options.required_replicas
+            found["cluster-write-acks"] = str(options.write_acks if can_be_met else 0)
         if options.managed:
             found["cluster-replicas"] = str(options.replicas)
             found["cluster-settle-ms"] = str(options.node_timeout_ms)
@@ -372,8 +376,8 @@ class Cluster(RunningCluster):
 
     def _unserved(self, lost: Node, key: str) -> str:
         reason = super()._unserved(lost, key)
-        if "NOREPLICAS" in reason and self.options.replicas <= self.options.write_acks:
-            return f"{reason} (to accept writes after a failover, use more replicas or write_acks=0)"
+        if "NOREPLICAS" in reason and self.options.replicas <= self.options.required_replicas:
+            return f"{reason} (to accept writes after a failover, use more replicas or write_acks='auto')"
         return reason
 
     def reset(self) -> None:

@@ -8,7 +8,7 @@ import shlex
 import shutil
 from collections.abc import Mapping
 from dataclasses import Field, dataclass, field, fields
-from typing import Any
+from typing import Any, Literal
 
 FAILOVER_PRIMARIES_MIN = 3
 """With fewer primaries, those that survive a failure are no majority, and cannot elect a replica."""
@@ -39,7 +39,9 @@ class Options:
     node_timeout_ms: int = _number(1000, 1, "cluster-node-timeout in milliseconds")
     tls: bool = field(default=False, metadata={"help": "accept only TLS connections"})
     password: str = field(default="", metadata={"help": "password for all nodes"})
-    write_acks: int = _number(1, 0, "cluster-write-acks; 0 replicates asynchronously, like Redis")
+    write_acks: int | Literal["auto"] = _number(
+        1, 0, "cluster-write-acks: a number, or auto; 0 replicates asynchronously, like Redis"
+    )
     server: str = field(
         default="", metadata={"help": "server program to run instead of Starling, such as redis-server"}
     )
@@ -72,7 +74,7 @@ class Options:
             )
         elif ports := sorted(self.directives.keys() & {"standalone-port", "standalone-tls-port"}):
             raise ValueError(f"{ports[0]} cannot be set as a directive: pass `one_address=True` instead")
-        if 0 < self.replicas < self.write_acks and not self.server:
+        if 0 < self.replicas < self.required_replicas and not self.server:
             raise ValueError(
                 f"write_acks must be at most {self.replicas}, the number of replicas per primary"
             )
@@ -81,6 +83,11 @@ class Options:
     def shards(self) -> int:
         """The number of primaries that the cluster starts with."""
         return 1 if self.unsharded else self.primaries
+
+    @property
+    def required_replicas(self) -> int:
+        """The number of in-sync replicas without which a primary refuses writes."""
+        return 0 if self.write_acks == "auto" else self.write_acks
 
     @property
     def can_elect(self) -> bool:
@@ -138,7 +145,10 @@ def _requirement(option: Field[Any], value: object) -> str:
     """
     if "least" in option.metadata:
         is_valid = type(value) is int and value >= option.metadata["least"]
-        return "" if is_valid else f"an integer of at least {option.metadata['least']}"
+        requirement = f"an integer of at least {option.metadata['least']}"
+        if option.name == "write_acks":
+            is_valid, requirement = is_valid or value == "auto", f"auto or {requirement}"
+        return "" if is_valid else requirement
     if isinstance(option.default, bool):
         return "" if isinstance(value, bool) else "True or False"
     if not option.metadata:

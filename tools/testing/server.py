@@ -152,7 +152,11 @@ class Server:
     def _directives(self, _address: str, port: int) -> Mapping[str, str]:
         found = _DEFAULTS | ({"requirepass": self._password} if self._password else {})
         found |= self._clock.directives()
-        if NodeDir(self.folder, port).config.is_file():
+        node_dir = NodeDir(self.folder, port)
+        # `save ""` alone leaves the AOF off, without hiding one that the caller's folder already has.
+        quick = {"appendfsync": "everysec"} | ({"appendonly": "no"} if self._settings.get("save") else {})
+        found |= {name: value for name, value in quick.items() if not node_dir.overrides(name)}
+        if node_dir.config.is_file():
             found.pop("enable-debug-command", None)  # The file may forbid it, or be rewritten with it.
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
