@@ -61,8 +61,7 @@ def deployment(
                 ]
             else:
                 config += [f"sentinel-port {sentinel_port}", f"cluster-node-timeout {timeout_ms}"]
-                config += [f"cluster-write-acks {int(is_durable)}"]
-                own = unsharded_options(first, cluster_port)
+                own = [*unsharded_options(first, cluster_port), "--cluster-write-acks", str(int(is_durable))]
                 nodes = [started(server, options + own, None, cluster_port, config)]
             machines.append(Machine(port, sentinel_port, [stack.enter_context(each) for each in nodes]))
         yield when_ready(machines, WAIT_TIMEOUT_S * 2)

@@ -35,6 +35,7 @@ _DEFAULTS = {
     "cluster-enabled": "no",
     "save": "",
     "appendonly": "no",
+    "appendfsync": "everysec",
     "bind": HOST,
     "enable-debug-command": "yes",
 }
@@ -61,6 +62,11 @@ PURE_PYTHON = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_CO
 BASELINE = "baseline"
 BUILDS = (STARLING.name, PURE_PYTHON.name, BASELINE)
 """The names of Starling's builds. Every other server is a peer."""
+
+
+def _asynchronous(program: Program) -> dict[str, str]:
+    """Returns the directives with which Starling replicates as the peers do."""
+    return {"cluster-write-acks": "0"} if program.is_starling else {}
 
 
 def redis_server() -> Program:
@@ -130,7 +136,8 @@ def started(
     with server_folder() as folder:
         if config:
             NodeDir(folder, port).add_config(*config)
-        node = Node(folder, HOST, port or free_port(), command, lambda *_: _DEFAULTS, NO_AUTH, EventLog())
+        defaults = _DEFAULTS | _asynchronous(program)
+        node = Node(folder, HOST, port or free_port(), command, lambda *_: defaults, NO_AUTH, EventLog())
         node.settings = {name.removeprefix("--"): value for name, value in as_dict([*options]).items()}
         try:
             # Pinning keeps the server and the load generator from competing for the same core.
@@ -223,6 +230,7 @@ def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[B
     cluster would distort the times, because its nodes talk through a proxy.
     """
     options = {
+        **_asynchronous(program),
         "save": "",
         "cluster-node-timeout": str(node_timeout_ms),
         "shutdown-on-sigterm": "default",
