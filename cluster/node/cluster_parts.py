@@ -71,7 +71,7 @@ def load_cluster(
     core = load_core(world, log, options, settings, replication.data)
     hashes = password_hashes(options)
     precedence = Precedence(world, log, options, core.shared.content, sources)
-    preset_directives(options, core.shared.content, precedence, folder)
+    preset_directives(options, core.shared.content, precedence, folder, log)
     update_settings(settings, options, options.bus_port())
     log.configure(options)
     world.keepalive_s = options.tcp_keepalive

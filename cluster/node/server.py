@@ -26,6 +26,7 @@ from starling.cluster.node.clients.ports import ClientPorts, PortService, StartE
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.cluster_parts import ClusterParts, load_cluster
 from starling.cluster.node.config.acl_file import load_users
+from starling.cluster.node.config.aof_default import keep_existing_aof
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.config.file_check import FileCheck
 from starling.cluster.node.config.sources import Configuration
@@ -98,6 +99,8 @@ class ServerNode:
         folder = AofFolder(world.files, self.log, options)
         own_options = options.snapshot()
         stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
+        if stored is None:
+            keep_existing_aof(options, folder, self.log)
         self.core = stored.core if stored else None
         self.server = server = self._build_server()
         world.report_timings(server.statistics.loop, server.record_latency)

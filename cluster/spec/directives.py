@@ -413,13 +413,14 @@ class Directives:
     """Directory for the RDB file, the AOF and nodes.conf."""
 
     # Append-only file
-    appendonly = Boolean(default=False, while_loading=False)
-    """Log every write to the append-only file (AOF)."""
+    appendonly = Boolean(default=True, while_loading=False)
+    """Log every write to the append-only file (AOF). The default is no for a node that starts with `save ""`
+    and has no AOF."""
     appendfilename = Text("appendonly.aof", check=_file_name("appendfilename", "filename"), immutable=True)
     """Base name of the AOF's files."""
     appenddirname = Text("appendonlydir", check=_file_name("appenddirname", "dirname"), immutable=True)
     """Name of the AOF's directory."""
-    appendfsync = Choice("everysec", "everysec always no")
+    appendfsync = Choice("always", "everysec always no")
     """When the AOF is fsynced. See docs/durability.md."""
     no_appendfsync_on_rewrite = Boolean(default=False)
     """Skip AOF fsyncs while an AOF rewrite runs, except with `always` under `cluster-write-acks`."""

@@ -71,6 +71,8 @@ _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
     "cluster-replicas": lambda options: 2 if options.cluster_unsharded else _DEFAULTS["cluster_replicas"],
 }
 """The directives whose default depends on others."""
+_DERIVED = frozenset((*_DERIVED_DEFAULTS, "appendonly"))
+"""These, and the one whose default is settled at startup."""
 
 
 def _supported(option: Option[Any], value: Any) -> Any:
@@ -100,6 +102,8 @@ class ServerOptions(Directives, SearchDirectives):
         if self.value(option):
             self._forget_source(option.name)
         self._derive_defaults()
+        if option.name == "save" and self.is_derived("appendonly"):
+            self.appendonly = bool(self.save)  # Not in change(): CONFIG SET save must not switch the AOF.
 
     def _default(self, option: Option[Any]) -> Any:
         derive = _DERIVED_DEFAULTS.get(option.name)
@@ -107,7 +111,7 @@ class ServerOptions(Directives, SearchDirectives):
 
     def is_derived(self, name: str) -> bool:
         """Whether a directive has a default that follows from other directives."""
-        return name in _DERIVED_DEFAULTS and name not in self.given
+        return name in _DERIVED and name not in self.given
 
     def snapshot(self) -> ServerOptions:
         """Returns a copy that later changes do not affect."""
@@ -153,7 +157,7 @@ class ServerOptions(Directives, SearchDirectives):
             self.__dict__[DIRECTIVES[name].attribute] = value
         for name in changed:
             self._forget_source(name)
-        self.given |= parsed.keys() & _DERIVED_DEFAULTS.keys()
+        self.given |= parsed.keys() & _DERIVED
         self._derive_defaults()
         return changed
 
@@ -163,7 +167,7 @@ class ServerOptions(Directives, SearchDirectives):
         """
         option = BY_NAME[name]
         self.__dict__[option.attribute] = self._parsed(name, text)
-        self.given |= {option.name} & _DERIVED_DEFAULTS.keys()
+        self.given |= {option.name} & _DERIVED
 
     def client_port(self, *, by_tls: bool = False) -> int:
         """Returns the TLS or plaintext client port, falling back to the other if that one is disabled."""
@@ -212,7 +216,9 @@ class ServerOptions(Directives, SearchDirectives):
         """Yields each directive with the config file lines for its value. A default value needs no lines."""
         for name, option in DIRECTIVES.items():
             value = self.value(option)
-            wanted = [] if value == self._default(option) else option.lines(value)
+            # Beside `save ""`, a missing appendonly line would leave the value to the files in the folder.
+            is_default = value == self._default(option) and (name != "appendonly" or self.save)
+            wanted = [] if is_default else option.lines(value)
             yield name, [f"{name} {line}" for line in wanted]
 
     def _changeable(self, name: str) -> Option[Any]:

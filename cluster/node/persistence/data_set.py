@@ -29,6 +29,10 @@ from starling.protocol.rdb.errors import CorruptFile
 
 ID_CHARACTERS = 40
 _RDB_CHECKSUM_BYTES = 8
+_OPT_OUT = (
+    ". The node needs a 'dir' that it can write to. To run without an AOF, and lose writes in a crash, set "
+    "'appendonly no'. With 'save \"\"' as well, it writes no data files"
+)
 
 
 def _position(aux: dict[bytes, bytes]) -> Position:
@@ -144,7 +148,7 @@ class DataSet:
             self.aof_rewriter.loaded()
         except OSError as error:
             raise LoadError(
-                f"Fatal error: can't create an AOF from {options.dbfilename}: {error_text(error)}"
+                f"Fatal error: can't create an AOF from {options.dbfilename}: {error_text(error)}{_OPT_OUT}"
             ) from error
 
     def _copy_rdb(self, path: str) -> Generator[bool, None, str]:
@@ -212,7 +216,7 @@ class DataSet:
             self.aof_rewriter.loaded()
         except OSError as error:
             raise LoadError(
-                f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}"
+                f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}{_OPT_OUT}"
             ) from error
         if not has_all and not self._has_reached(_position(files.snapshot.aux)):
             self._keep_snapshot()

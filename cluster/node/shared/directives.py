@@ -6,8 +6,10 @@ from contextlib import suppress
 from typing import Final
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
+from starling.cluster.node.config.aof_default import keep_existing_aof
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.server import Server
 from starling.cluster.server.shared.entries import directive_value, shared_entries
@@ -22,9 +24,12 @@ and acl-pubsub-default, and the system may refuse the descriptors for maxclients
 
 
 def preset_directives(
-    options: ServerOptions, content: Content, precedence: Precedence, folder: AofFolder
+    options: ServerOptions, content: Content, precedence: Precedence, folder: AofFolder, log: Log
 ) -> None:
     """Sets the stored directives before the node's components read them."""
+    is_shared = APPENDONLY in shared_entries(content)
+    if not is_shared and keep_existing_aof(options, folder, log, precedence.file.outdated_aof):
+        precedence.own[APPENDONLY] = b"yes"
     had_aof = options.appendonly
     for key in shared_entries(content):
         if key[0] == Kind.DIRECTIVE and key in precedence.own and key[1] not in _APPLIED_LATER:

@@ -9,7 +9,7 @@ from tests.support.oracle import Oracle
 OWN_CHOICE = b", failover"
 """The value that Starling, like Valkey, adds to shutdown-on-sigterm and shutdown-on-sigint."""
 
-OTHER_DEFAULT = {"repl-diskless-sync-delay"}
+OTHER_DEFAULT = {"repl-diskless-sync-delay", "appendonly", "appendfsync"}
 GIVEN_TO_THE_ORACLE = {"port", "bind", "dir", "save", "enable-debug-command", "pidfile", "daemonize"}
 
 

@@ -92,7 +92,7 @@ class _Node:
         self.config_changes = SimpleNamespace(apply=lambda _name: None)
         folder, hashes = AofFolder(world.files, log, options), password_hashes(options)
         precedence = Precedence(world, log, options, core.shared.content, process.sources)
-        preset_directives(options, core.shared.content, precedence, folder)
+        preset_directives(options, core.shared.content, precedence, folder, log)
         self.engine_host = host = NodeEngineHost(world, log, options, None, process, self)
         clock, replication = Clock(world.unix_ms()), Replication(options, world.random, NoLinks())
         self.server = server = Server(
