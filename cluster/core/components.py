@@ -28,6 +28,7 @@ from starling.cluster.core.failover.handover.step_down import StepDown
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
+from starling.cluster.core.failover.write_acks.auto_switch import AutoSwitch
 from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
@@ -141,6 +142,7 @@ class Components:
         slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
         promises, local_copy, management = state.promises, state.local_copy, state.management
         self.manual_status = ManualFailoverStatus()
+        self.auto_switch = AutoSwitch(env, outbox, members, slot_map)
         self.records = SyncRecords(env, outbox, members, voters, votes, promises, management)
         self.read_lease = ReadLease(
             env, outbox, members, voters, slot_map, promises, self.records, self.prober
@@ -169,7 +171,7 @@ class Components:
             self.suspicion,
         )  # fmt: skip
         self.voter = Voter(
-            env, outbox, members, voters, epochs, votes, local_copy, management, self.records, self.crashes,
+            env, outbox, members, voters, epochs, votes, management, self.records, self.crashes,
             RequestedSlots(outbox, members, slot_map),
         )  # fmt: skip
 
@@ -194,8 +196,8 @@ class Components:
         )  # fmt: skip
         self.restored = RestoredReplica(env, members, local_copy, self.prober)
         self.restart = Restart(
-            env, outbox, members, voters, slot_map, local_copy, management, state.identity, self.records,
-            self.in_sync, self.manual,
+            env, outbox, members, voters, slot_map, local_copy, state.identity, self.records, self.in_sync,
+            self.manual,
         )  # fmt: skip
         self.grants = EpochGrants(
             env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
@@ -313,6 +315,7 @@ class Components:
 
     def update(self) -> None:
         """Lets the components react to the input that has just been handled."""
+        self.auto_switch.update()
         self.autopilot.update()
         self.slot_failover.update()
         self.grants.settle_collision()
@@ -325,6 +328,7 @@ class Components:
         self.id_check.update()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
+        self.auto_switch.restore(is_allowed=loaded.allows_auto_acks)
         self._state.identity.restore()
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)

@@ -316,6 +316,11 @@ class Core:
         return self._components.in_sync.proposed
 
     @property
+    def auto_acks_wait_for(self) -> list[Peer]:
+        """The members for whose upgrade `cluster-write-acks auto` acts as 0."""
+        return self._components.auto_switch.waits_for()
+
+    @property
     def reelected_epoch(self) -> int:
         """The config epoch from this node's last re-election, or 0."""
         return self._components.reelection.won_epoch

@@ -155,7 +155,7 @@ EventKind: TypeAlias = Literal[
     "started", "reset", "joined", "forgotten", "address",
     "pfail", "pfail-cleared", "link-lost", "refused", "fail", "fail-cleared",
     "voters", "election", "vote", "election-won", "election-lost", "promoted", "writable", "follows", "slots",
-    "cluster-ok", "cluster-fail", "views-differ", "views-agree",
+    "writes-lost", "cluster-ok", "cluster-fail", "views-differ", "views-agree",
     "migration", "migration-done", "migration-failed",
     "founded", "other-cluster", "removed",
     "coordinator", "config", "step", "step-done", "step-failed", "waiting", "stable",

@@ -23,6 +23,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 - `idCheck`, `features`: only for a return to release 1.4. They tell it that the members answer the check of
   this node's id, and can hold every type of value.
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
+- `autoAcks`: every member has had `cluster-write-acks auto` (failover/write_acks/auto_switch.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -184,6 +185,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" idCheck 1 features {RELEASE_1_4}"
     if not state.env.settings.write_acks:
         lines[-1] += " handOverEpoch 1"
+    if state.env.settings.allows_auto_acks:
+        lines[-1] += " autoAcks 1"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -242,6 +245,7 @@ class SavedView:
     last_vote_epoch: int = 0
     incarnation: int = 0
     has_hand_over_epoch: bool = False
+    allows_auto_acks: bool = False
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -359,6 +363,7 @@ class _Parser:
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs
+        view.allows_auto_acks = "autoAcks" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:

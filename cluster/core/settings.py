@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
+from starling.cluster.spec.option_kinds import AUTO
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
 
@@ -85,6 +86,8 @@ class Settings:
     - `secret`: returns that many secure random bytes. Without it, as in simulations, keys are predictable.
     - `replicates_by_tls`: replicas connect to their primary's TLS port.
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
+    - `write_acks`: the value of cluster-write-acks that is in effect. For `auto`, that is 0 until the whole
+      cluster allows it (failover/write_acks/auto_switch.py), and then AUTO.
     """
 
     node_timeout_ms: int = 15000
@@ -98,6 +101,8 @@ class Settings:
     fast_failover: bool = False
     sick_failover: bool = False
     write_acks: int = 0
+    wants_auto_acks: bool = False
+    allows_auto_acks: bool = False
     require_full_coverage: bool = True
     allow_reads_when_down: bool = False
     allow_pubsub_when_down: bool = True
@@ -125,6 +130,24 @@ class Settings:
     settle_ms: int = 10_000
     replace_after_ms: int = 300_000
     balance: str = "slots"
+
+    def set_write_acks(self, value: int) -> None:
+        self.wants_auto_acks = value == AUTO
+        self.write_acks = value if self.allows_auto_acks else max(0, value)
+
+    def allow_auto_acks(self) -> None:
+        self.allows_auto_acks = True
+        if self.wants_auto_acks:
+            self.write_acks = AUTO
+
+    @property
+    def acks_alone(self) -> bool:
+        """Whether a primary that is the only in-sync copy acknowledges writes."""
+        return self.write_acks == AUTO
+
+    @property
+    def required_replicas(self) -> int:
+        return max(0, self.write_acks)
 
     @property
     def shape(self) -> Shape:

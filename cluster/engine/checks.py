@@ -463,7 +463,7 @@ def _touches_transfer(server: Server, request: Request) -> bool:
 def check_late_asking(server: Server, request: Request) -> Reply:
     """With cluster-write-acks, ignores the ASKING of a write unless the slot's owner still redirects it."""
     session, core = request.session, server.core
-    if not session.asking or core is None or not server.options.cluster_write_acks:
+    if not session.asking or core is None or not core.settings.write_acks:
         return PASS
     is_queued = session.queue is not None and request.entry.name != "exec"
     if is_queued or not (request.any("write") or request.any("runs_scripts")):

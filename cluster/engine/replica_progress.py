@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+JOINING_LAG_MS = 250
+"""Writes wait for a replica outside the in-sync set once it needs at most this long to acknowledge one."""
+
 
 class Progress:
     """How far one replica has come."""
@@ -14,10 +17,13 @@ class Progress:
         self.is_assumed = False
         self.awaited, self.since_ms = -1, 0
         """The offset that it must acknowledge next, and the time since when."""
+        self.lag_ms = 0
+        """How long the previous wait took."""
 
     def await_next(self, written: int, now_ms: int) -> None:
         """Begins the wait for the latest write, unless an earlier one is still awaited."""
         if self.offset >= self.awaited and not self.is_assumed:
+            self.lag_ms = now_ms - self.since_ms
             self.awaited, self.since_ms = written, now_ms
 
 
@@ -55,6 +61,15 @@ class ReplicaProgress:
         for each in self._by_node.values():
             if not each.is_assumed:
                 each.offset = min(each.offset, offset)
+
+    def keep_only(self, node_ids: set[str]) -> None:
+        """Forgets the other replicas, which may return with less data."""
+        self._by_node = {key: each for key, each in self._by_node.items() if key in node_ids}
+
+    def is_close(self, node_id: str) -> bool:
+        """Returns whether a replica keeps up well enough to join the in-sync set."""
+        is_quick = self.has_acked(node_id) and self.of(node_id).lag_ms <= JOINING_LAG_MS
+        return is_quick and node_id not in self.late and node_id not in self.leaving
 
     def has_acked(self, node_id: str, offset: int = 0) -> bool:
         progress = self._by_node.get(node_id)

@@ -14,7 +14,7 @@ cdef object _NORMAL, _PUBSUB
 
 cdef class WaitingConnection(Connection):
     cpdef send(self)
-    cpdef release(self, bint abort=*)
+    cpdef release(self, long long overdue_ms=*)
 
 
 @cython.final
@@ -26,8 +26,8 @@ cdef class WriteAcks:
     cdef Replication _replication
     cdef ReplicaProgress _progress
     cdef long long _written, _client_offset, _start_offset, _getack_offset, _now_ms
-    cdef long long _timeouts_from_ms, _timeout_ms, _lease_ends_ms, _owned_ms
-    cdef bint _can_be_failed_over, _is_replica
+    cdef long long _timeouts_from_ms, _timeout_ms, _patience_ms, _lease_ends_ms, _owned_ms
+    cdef bint _can_be_failed_over, _is_replica, _is_alone
     cdef list _stable_set
     cdef Count _inputs
     cdef long long _core_inputs
@@ -44,8 +44,9 @@ cdef class WriteAcks:
     cpdef wait(self, object connection)
     cpdef forget(self, object connection)
     @cython.locals(connection=WaitingConnection)
-    cpdef release(self, bint abort=*)
+    cpdef release(self, long long overdue_ms=*)
     cpdef bint wants_acks(self) except -1
+    cpdef bint advance_alone(self) except -1
     cpdef bint acked(self, Replica replica, long long offset) except -1
     @cython.locals(safe=cython.longlong, each=Progress)
     cdef _update_offsets(self)

@@ -19,6 +19,11 @@ sent:
 - No write executes while a replica that has announced its shutdown is in the set, since nobody might ever
   acknowledge it. That replica first acknowledges the earlier writes, and is removed if enough others remain.
 
+With `auto`, no replica is required. One leaves the set when its link closes or it is late, and a primary that
+is left alone answers at once. Replies then time out only if the voters do not agree to such a change. A
+replica could never catch up with a primary that does not wait for it, so writes also wait for one that is
+close, until it has joined the set.
+
 An ack counts only from a replica that knows the epoch of this primary's last election. Any other may yet
 follow the winner of an earlier election, and lose what it has acknowledged.
 
@@ -86,8 +91,10 @@ class WaitingConnection(Connection):
     def send(self) -> None:
         """Sends the replies that are ready."""
 
-    def release(self, abort: bool = False) -> None:
-        """Sends the delayed replies that are acknowledged. With `abort`, the rest become errors."""
+    def release(self, overdue_ms: int = 0) -> None:
+        """Sends the delayed replies that are acknowledged, and errors for those whose deadline is at most
+        `overdue_ms`, by default the present time.
+        """
 
     def held_bytes(self) -> int:
         return 0
@@ -128,7 +135,8 @@ class WriteAcks:
         """The time and our offset when a member of the in-sync set last announced its shutdown."""
         self._timeouts_from_ms = 0
         """No timeout runs while a new primary waits for its predecessor's lease, which may take as long."""
-        self._timeout_ms = 0
+        self._timeout_ms = self._patience_ms = 0
+        """The value of cluster-write-acks-timeout-ms, and how long a request waits before it fails."""
         self._must_report_writable = False
         self._owned_ms = -1
         """The last time at which this node was seen to own slots, or -1."""
@@ -137,6 +145,8 @@ class WriteAcks:
         self._now_ms = 0
         self._stable_set: list[Progress] = []
         """The in-sync set, while it is large enough and no ack of a member can change it."""
+        self._is_alone = False
+        """Whether this primary acknowledges writes without any replica."""
         # What requests need of the core. It holds until the core's next input.
         self._inputs, self._core_inputs = server.core.inputs if server.core is not None else Count(), -1
         self._can_be_failed_over = self._is_replica = False
@@ -146,6 +156,9 @@ class WriteAcks:
         core = self._core
         if core is not None and self._inputs.value != self._core_inputs:
             self._core_inputs, self._stable_set = self._inputs.value, []
+            self._is_alone = self._is_alone and core.agreed_in_sync == core.proposed_in_sync == (
+                core.me.node_id,
+            )
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
             self._is_replica, self._lease_ends_ms = (
                 core.me.is_replica,
@@ -171,10 +184,14 @@ class WriteAcks:
         self._update_slot_ownership(now_ms)
         if self._was_without_slots() and is_unused(self._server):
             return None
-        deadline_ms = max(now_ms, self._timeouts_from_ms) + self._timeout_ms
+        deadline_ms = max(now_ms, self._timeouts_from_ms) + self._patience_ms
+        if self._is_alone:
+            self.advance_alone()
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
             self._client_offset = max(self._client_offset, session.write_offset)
+            if self._is_alone and session.write_offset <= self.acknowledged:
+                return None
             return AckRequirement(session.write_offset, now_ms, deadline_ms, True)  # noqa: FBT003 - a keyword is slow
         offset = max(self._written, self._replication.data_offset)
         if offset <= min(self.acknowledged, self.confirmed) and self.read_lease_ends_ms() >= now_ms:
@@ -256,10 +273,14 @@ class WriteAcks:
     def holds_writes(self) -> bool:
         return bool(self._waiting) and self._client_offset > max(self._start_offset, self.acknowledged)
 
-    def release(self, abort: bool = False) -> None:
-        """Makes each waiting connection send its acknowledged replies. With `abort`, the rest are errors."""
+    def release(self, overdue_ms: int = 0) -> None:
+        """Makes each waiting connection send the replies that are acknowledged or overdue."""
         for connection in [each for each in self._waiting]:  # noqa: C416 - list() needs an iterator
-            connection.release(abort)
+            connection.release(overdue_ms)
+
+    def abort(self) -> None:
+        """Replaces every reply that is not acknowledged with an error."""
+        self.release(4 * _FOREVER_MS)
 
     # Acknowledgements from replicas
 
@@ -268,6 +289,15 @@ class WriteAcks:
         if not self.is_on or not self._waiting or self._getack_offset >= self._written:
             return False
         self._getack_offset = self._written
+        return True
+
+    def advance_alone(self) -> bool:
+        """Counts all writes as acknowledged if this primary needs no replica, and returns whether it did."""
+        if self._is_alone:
+            self._follow_core()
+        if not self._is_alone or self._replication.awaits_aof():
+            return False
+        self.acknowledged = self.confirmed = self._replication.offset
         return True
 
     def acked(self, replica: Replica, offset: int) -> bool:
@@ -354,11 +384,15 @@ class WriteAcks:
         replies that have been acknowledged. Called a few times a second, and whenever an option, this node's
         role or that set changes.
         """
+        self._expire_replies_of_lost_slots(now_ms)
         self._now_ms = now_ms
         core, options = self._core, self._server.options
-        self._timeout_ms = min(options.cluster_write_acks_timeout_ms, _FOREVER_MS)
+        self._timeout_ms = self._patience_ms = min(options.cluster_write_acks_timeout_ms, _FOREVER_MS)
+        if core is not None and core.settings.acks_alone:
+            # By then a late replica has left the set, or this node knows that it is cut off from the voters.
+            self._patience_ms += min(max(core.settings.node_timeout_ms, self._timeout_ms), _FOREVER_MS)
         was_on = self.is_on
-        self.is_on = core is not None and options.cluster_write_acks > 0
+        self.is_on = core is not None and core.settings.write_acks != 0
         if self.is_on != was_on:
             self._start_over(now_ms)
             if self.is_on and self._server.primary_side.replicas and not self._replication.offset_frozen:
@@ -372,6 +406,7 @@ class WriteAcks:
             self._getack_offset = min(self._getack_offset, self.confirmed)
             self.update(now_ms)
             self._tell_epoch()
+            self._ask_joining_replicas()
         elif core.has_in_sync_record:
             core.execute(now_ms, ProposeInSync(()))
         needs_acks = self.is_on and self._replication.primary is None
@@ -383,7 +418,7 @@ class WriteAcks:
             since_ms = max(since_ms, self._had_aof_ms)  # So does the first rewrite of a small AOF.
         else:
             self._had_aof_ms = now_ms
-        is_new = now_ms - since_ms < options.cluster_write_acks_timeout_ms
+        is_new = now_ms - since_ms < self._patience_ms
         self._server.awaits_in_sync_replicas = lacks and is_new
         self._server.lacks_in_sync_replicas = lacks
         if self._waiting:
@@ -391,9 +426,24 @@ class WriteAcks:
                 self.acknowledged = self.confirmed = self._replication.offset
             self.release()
 
+    def _expire_replies_of_lost_slots(self, now_ms: int) -> None:
+        """The replies from the time when this node owned slots must not pass as those of an empty node."""
+        self._follow_core()
+        is_due = now_ms - self._owned_ms > self._timeout_ms and not self._was_without_slots()
+        if is_due and not (self._can_be_failed_over or self._script_had_slots):
+            self.release(max(self._owned_ms, self._timeouts_from_ms) + self._patience_ms)
+
+    def _ask_joining_replicas(self) -> None:
+        """No reply of a primary that is alone asks for acks, which show whether a replica has come close."""
+        if not self._is_alone or self._replication.offset_frozen:
+            return
+        replicas = self._server.primary_side.replicas
+        if any(each.node_id and each.is_online and each.ack_offset < self._written for each in replicas):
+            self._replication.ask_for_acks()
+
     def role_changed(self, now_ms: int) -> None:
         """Resets the state after a promotion or demotion. Replies that still wait become errors."""
-        self.release(abort=True)
+        self.abort()
         self._start_over(now_ms)
         self._timeouts_from_ms = min(self._core.predecessor_lease_ends_ms(), _FOREVER_MS) if self._core else 0
         self._must_report_writable = self.is_on and self._core is not None and bool(self._core.me.owned)
@@ -401,7 +451,7 @@ class WriteAcks:
 
     def _start_over(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
-        self._stable_set = []
+        self._stable_set, self._is_alone = [], False
         self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
@@ -415,7 +465,7 @@ class WriteAcks:
         that set, this method also proposes the change to the other primaries.
         """
         self._follow_core()
-        core, self._stable_set = self._core, []
+        core, self._stable_set, self._is_alone = self._core, [], False
         if core is None or not self.is_on or core.me.is_replica or self._replication.primary is not None:
             return
         if self._epoch < core.reelected_epoch <= core.me.config_epoch:
@@ -424,28 +474,40 @@ class WriteAcks:
         self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
         agreed, proposed = self._agreed(), core.proposed_in_sync or ()
-        timeout_ms = self._server.options.cluster_write_acks_timeout_ms
-        stalled_ms = max(timeout_ms, core.settings.node_timeout_ms)
         members = {*(agreed or ())} - {core.me.node_id}
-        self._progress.update(members | self._online(), self._written, now_ms, timeout_ms // 4, stalled_ms)
+        joining = self._update_progress(members, now_ms)
         if agreed is not None:
-            others = members.union(proposed) - {core.me.node_id}
+            others = members.union(proposed, joining) - {core.me.node_id}
             safe = min((self._progress.of(each).offset for each in others), default=self._replication.offset)
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
-                self.acknowledged = max(self.acknowledged, safe)
+                self.acknowledged, self._is_alone = max(self.acknowledged, safe), not others
                 if self._must_report_writable and members <= self._online():
                     self._report_writable()
                 is_settled = (
                     proposed == agreed and self._can_be_failed_over and not self._must_report_writable
                 )
-                if is_settled and members.isdisjoint(self._progress.late | self._progress.leaving):
+                if is_settled and not (joining or members & (self._progress.late | self._progress.leaving)):
                     self._stable_set = list(map(self._progress.of, members))
         self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
         if before != (self.acknowledged, self.confirmed):
             self.release()
+
+    def _update_progress(self, members: set[str], now_ms: int) -> set[str]:
+        """Finds the late and the stalled replicas. Returns those for which writes wait so that they can join
+        the in-sync set.
+        """
+        core, progress, online = self._core, self._progress, self._online()
+        assert core is not None
+        stalled_ms = max(self._timeout_ms, core.settings.node_timeout_ms)
+        late_ms = self._timeout_ms if core.settings.acks_alone else self._timeout_ms // 4
+        progress.update(members | online, self._written, now_ms, late_ms, stalled_ms)
+        if not core.settings.acks_alone:
+            return set()
+        progress.keep_only(online | self._awaited())
+        return {*filter(progress.is_close, online - members - {core.autopilot.leaving_replica})}
 
     def _report_writable(self) -> None:
         """Records the last step of a failover: this promoted node can acknowledge writes."""
@@ -485,7 +547,7 @@ class WriteAcks:
     def _was_without_slots(self) -> bool:
         """Returns whether this node has been without slots for longer than `cluster-write-acks-timeout-ms`.
 
-        If so, any delayed reply from the time when it owned slots has already been sent or has timed out.
+        If so, any delayed reply from the time when it owned slots has already been sent or has expired.
         """
         return self._owned_ms < 0 or self._now_ms - self._owned_ms > self._timeout_ms
 
@@ -501,15 +563,22 @@ class WriteAcks:
         The primaries that vote in failovers agree on this set. A node without slots is never failed over, so
         it uses its connected replicas instead.
         """
-        if self._has_no_successor():
-            return tuple(sorted(filter(self._progress.has_acked, self._online()))) or None
-        agreed = self._core.agreed_in_sync if self._core is not None else None
-        return agreed or None
+        core = self._core
+        assert core is not None
+        if not self._has_no_successor():
+            return core.agreed_in_sync or None
+        linked = {*filter(self._progress.has_acked, self._online())}
+        if core.settings.acks_alone:
+            return tuple(sorted(linked - self._progress.late)) or (core.me.node_id,)
+        return tuple(sorted(linked)) or None
 
     def _enough(self) -> bool:
-        me = self._core.me.node_id if self._core is not None else ""
-        count = sum(each != me and each not in self._progress.stalled for each in self._agreed() or ())
-        return count >= self._server.options.cluster_write_acks > 0 and not self._replication.awaits_aof()
+        core, stalled = self._core, self._progress.stalled
+        if core is None or (agreed := self._agreed()) is None or self._replication.awaits_aof():
+            return False
+        if core.settings.acks_alone:
+            return stalled.isdisjoint(agreed)
+        return len({*agreed} - stalled - {core.me.node_id}) >= core.settings.write_acks > 0
 
     def _propose(self, now_ms: int) -> None:
         core = self._core
@@ -523,8 +592,12 @@ class WriteAcks:
         leaving = self._progress.leaving
         ready = {each for each in self._online() - leaving if self._progress.has_acked(each, answered)}
         members = ({*(agreed or ())} | ready) - {core.me.node_id, core.autopilot.leaving_replica}
-        required = self._server.options.cluster_write_acks
-        if len(members - self._progress.late) >= required:
+        required = core.settings.required_replicas
+        if core.settings.acks_alone:
+            members = (members & self._online()) - self._progress.late - leaving
+            if agreed is None and self._expects_others(members, now_ms):
+                return
+        elif len(members - self._progress.late) >= required:
             members -= self._progress.late
             # Without writes, a dead replica is never late. It must not become the only electable one.
             if (
@@ -542,6 +615,15 @@ class WriteAcks:
         chosen = tuple(sorted(members)) or (core.me.node_id,)
         if chosen != agreed:
             core.execute(now_ms, ProposeInSync(chosen, self._replication.id))
+
+    def _expects_others(self, ready: set[str], now_ms: int) -> bool:
+        """Returns whether a new primary with `auto` should give its shard's live members time to connect."""
+        core = self._core
+        assert core is not None
+        return now_ms - self._started_ms <= self._timeout_ms and any(
+            core.members.same_shard(each, core.me) and not (each.failing or each.node_id in ready)
+            for each in core.members.others
+        )
 
     def _absent_predecessor(self) -> str:
         """Returns the primary that this node has replaced, if it has all our data and has not connected."""

@@ -24,6 +24,7 @@ from starling.cluster.spec.option_kinds import (
     File,
     FileName,
     Integer,
+    IntegerOrAuto,
     Lines,
     Memory,
     MemoryOrPercent,
@@ -601,11 +602,12 @@ class Directives:
     or, if it has written, its primary is replaced. 0 means `cluster-node-timeout`."""
     cluster_allow_reads_when_down = Boolean(default=False)
     """Serve reads while the cluster is down."""
-    cluster_write_acks = Integer(0, 0, 1000)
-    """Minimum number of in-sync replicas that must have a write before the client gets its reply. 0 means
-    asynchronous replication, as in Redis. See docs/durability.md."""
+    cluster_write_acks = IntegerOrAuto(0, 0, 1000)
+    """With `auto`, a client gets its reply once all in-sync replicas have the write, however few there are. A
+    number also requires that many. 0 means asynchronous replication, as in Redis. See docs/durability.md."""
     cluster_write_acks_timeout_ms = Integer(1000, 1, LONG_MAX)
-    """Milliseconds that a reply waits for `cluster-write-acks` before the client gets an error."""
+    """Milliseconds that a reply waits for a replica. With `cluster-write-acks auto`, the replica then leaves
+    the in-sync set. With a number, the client gets an error."""
     cluster_slot_stats_enabled = Choice("no", "no yes cpu net mem", combines=True)
     """Which metrics CLUSTER SLOT-STATS adds to key counts: cpu, net, mem, or yes for all. They can be changed
     at run time."""

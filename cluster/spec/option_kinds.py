@@ -12,6 +12,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 T = TypeVar("T")
 
+AUTO = -1
 INT_MAX = 2**31 - 1
 LONG_MAX = 2**63 - 1
 _ULONG_MAX = 2**64 - 1
@@ -183,6 +184,20 @@ class Integer(Option[int]):
         if error := self._check(value):
             raise OptionError(error)
         return min(max(value, self.least), self.most)
+
+
+class IntegerOrAuto(Integer):
+    """An integer, or the word `auto`, which is stored as AUTO."""
+
+    def parse(self, args: list[str]) -> int:
+        if (arg := _single(args)).lower() == "auto":
+            return AUTO
+        if not _INTEGER.fullmatch(arg):
+            raise OptionError("argument must be auto or an integer")
+        return super().parse(args)
+
+    def show(self, value: int) -> str:
+        return "auto" if value == AUTO else str(value)
 
 
 class OptionalDuration(Integer):

@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 28. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 30. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -10,8 +10,12 @@ from typing import Final
 
 RELEASE_1_4: Final = 0x0FFF_F9FF
 """The capabilities of release 1.4, which looks for them one by one."""
-ALL_CAPABILITIES: Final = RELEASE_1_4
-"""What a node of this release advertises."""
+AUTO_ACKS: Final = 1 << 28
+"""The node has `cluster-write-acks auto`."""
+AUTO_ACKS_IN_EFFECT: Final = 1 << 29
+"""The node knows that every member has had AUTO_ACKS."""
+ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS
+"""What every node of this release advertises."""
 
 
 def is_too_old(capabilities: int) -> bool:

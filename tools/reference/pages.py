@@ -136,6 +136,8 @@ def _values(option: kinds.Option[Any]) -> str:
             return "size"
         case kinds.MemoryOrPercent():
             return "size, or % of `maxmemory`"
+        case kinds.IntegerOrAuto():
+            return f"auto, or {option.low} to {option.high}"
         case kinds.Integer() if option.high < kinds.INT_MAX and (option.low, option.high) != _PORTS:
             return f"{option.low} to {option.high}"
         case kinds.Lines():

@@ -126,7 +126,7 @@ def _read(ctx: Context, id_: int, cursor: Cursor, encodes: bool) -> Calls[Reply]
     queries = ctx.server.queries
     yield from _await_acks(ctx, id_, cursor)
     # This reply waits for no later acks, so it must not reveal a deletion that may yet be lost.
-    has_acks = ctx.server.core is not None and ctx.server.options.cluster_write_acks
+    has_acks = ctx.server.core is not None and ctx.server.core.settings.write_acks
     database = None if has_acks else ctx.server.databases[0]
     with queries.cursors.reading(id_, takes_rows=True), closing(Budget(queries.memory)) as budget:
         reply = yield from take_reply(

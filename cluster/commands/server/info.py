@@ -341,8 +341,8 @@ def _replication(ctx: Context, out: InfoText) -> None:
     server = ctx.server
     out.extend(server.replica_side.info_fields(ctx.clock.monotonic_ms()))
     out.extend(server.primary_side.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
-    if server.core is not None and server.options.cluster_write_acks and server.replication.primary is None:
-        out.add("write_acks", server.options.cluster_write_acks)
+    if server.core is not None and server.core.settings.write_acks and server.replication.primary is None:
+        out.add("write_acks", server.core.settings.required_replicas or "auto")
         out.add("write_acks_status", "noreplicas" if server.lacks_in_sync_replicas else "ok")
     out.extend(server.primary_side.archive.info_fields(ctx.clock.monotonic_ms()))
     if streams := sum(bool(each.archive_id) for each in server.primary_side.links):

@@ -60,7 +60,8 @@ class Observer:
             if self._env.now_ms < at_ms + backoff_ms
         }
         is_settled = self._env.now_ms - self._changed_ms >= settings.settle_ms and not self.is_failing_over()
-        policy = Policy(settings.balance, settings.replace_after_ms, settings.write_acks, settings.unsharded)
+        acks = settings.required_replicas
+        policy = Policy(settings.balance, settings.replace_after_ms, acks, settings.unsharded)
         return Snapshot(members, record.config, policy, is_settled, record.balancing, failures)
 
     def is_failing_over(self) -> bool:

@@ -242,7 +242,7 @@ class Participant:
         listed = *(self._in_sync.agreed or ()), *(self._in_sync.proposed or ())
         if not self._me.owned or self._local_copy.is_comparing_data:
             self._end("the primary has changed")
-        elif others < max(self._management.config.shape.replicas, self._env.settings.write_acks):
+        elif others < max(self._management.config.shape.replicas, self._env.settings.required_replicas):
             self._end("too few other replicas are in sync")
         elif step.kind is StepKind.REMOVE and step.node_id in self.status.synced_replicas:
             self._end("the node is alive")

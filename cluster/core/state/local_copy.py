@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.data.saved_data import DAMAGED_FILES, SavedData
-from starling.cluster.core.effects import ServingChanged
+from starling.cluster.core.effects import ClusterEvent, ServingChanged
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.state.environment import Environment
@@ -54,6 +54,8 @@ class LocalCopy:
         """This primary's replication id when it last proposed such a set."""
         self.is_comparing_data = False
         """This primary has restarted, and a replica may have newer data (failover/handover/restart.py)."""
+        self.lost_writes_ms: int | None = None
+        """When this node last found that its shard had lost every in-sync copy."""
 
     def restore(self, saved: SavedData | None, last_in_sync: tuple[str, ...], served_id: str) -> None:
         self.saved_data, self.last_in_sync, self.served_id = saved, last_in_sync, served_id
@@ -144,6 +146,14 @@ class LocalCopy:
         is_cut_off = (self.sync_failed and not self.link_up) or self.restored_ms is not None
         if is_cut_off and source.node_id == self._me.primary_id and offset > self.offset:
             self.has_missed_writes = True
+
+    def note_lost_writes(self, successor_id: str) -> None:
+        self.lost_writes_ms = self._env.now_ms
+        text = (
+            "Acknowledged writes may be lost: the only in-sync copy has lost its data, and "
+            f"{successor_id} takes over with the newest that is left."
+        )
+        self._outbox.emit(ClusterEvent("warning", text, "writes-lost", successor_id))
 
     # Changes of role
 

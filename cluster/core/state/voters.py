@@ -140,7 +140,7 @@ class Voters:
 
     def primary_may_vote(self) -> bool:
         """Returns whether a serving primary may vote for its own successor."""
-        return self.include_replicas or not self._settings.write_acks
+        return self.include_replicas or not self._settings.write_acks or self.needs_every_vote()
 
     def needs_every_vote(self) -> bool:
         """Returns whether a majority must include the primary being replaced, as with one or two voters."""

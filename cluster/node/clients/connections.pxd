@@ -85,7 +85,7 @@ cdef class ClientConnection(WaitingConnection):
     cpdef deliver(self, object value)
     cpdef write(self, object data)
     @cython.locals(acks=WriteAcks, now_ms=cython.longlong, was_full=cython.bint)
-    cpdef release(self, bint abort=*)
+    cpdef release(self, long long overdue_ms=*)
     @cython.final
     cdef inline _send_late(self)
     @cython.final

@@ -5,7 +5,6 @@ states.py has its transitions. All requests of one time slice are answered with 
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Protocol, cast
@@ -488,10 +487,9 @@ class ClientConnection(WaitingConnection):
         else:
             self._write(data, len(data))
 
-    def release(self, abort: bool = False) -> None:
-        """Sends the replies whose replica acks have come or timed out. With `abort`, all time out."""
+    def release(self, overdue_ms: int = 0) -> None:
         acks, replies = self._clients.write_acks, self._replies
-        now_ms = sys.maxsize if abort else self._clients.stalls.timeout_clock_ms()
+        now_ms = overdue_ms or self._clients.stalls.timeout_clock_ms()
         was_full = replies.held_bytes >= HELD_BYTES_PAUSE
         replies.advance(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), now_ms)
         if not replies.pending:

@@ -56,7 +56,7 @@ def _why_no_successor(server: Server, core: Core) -> str:
     up during its primary's shutdown.
     """
     replication = server.replication
-    if server.options.cluster_write_acks and replication.awaits_aof():
+    if core.settings.write_acks and replication.awaits_aof():
         return "it is writing its first AOF"
     if core.local_copy.is_lagging and not (replication.divergence.error or _primary_is_gone(server)):
         return "it lags behind its primary"

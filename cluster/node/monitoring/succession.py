@@ -18,6 +18,11 @@ def succession_fields(server: Server, core: Core, now_ms: int) -> dict[str, str 
     else:
         replicas = server.primary_side.replicas
         fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replicas, now_ms)))
+    if old := core.auto_acks_wait_for:
+        addresses = sorted(peer.client_address.replace(":", ".") for peer in old)
+        fields["cluster_write_acks_waits_for"] = ",".join(addresses)
+    if core.local_copy.lost_writes_ms is not None:
+        fields["cluster_lost_writes_age_ms"] = now_ms - core.local_copy.lost_writes_ms
     if core.indirect_ids:
         fields["cluster_indirect_ids"] = " ".join(sorted(core.indirect_ids))
     if core.is_failing_over or core.voters.are_changing:

@@ -408,7 +408,7 @@ class AofWriter:
     def holds_up_acks(self) -> bool:
         """Whether cluster-write-acks lets this node acknowledge only the writes that it has fsynced."""
         options = self._options
-        return options.cluster_enabled and options.cluster_write_acks > 0 and options.appendfsync == "always"
+        return options.cluster_enabled and options.cluster_write_acks != 0 and options.appendfsync == "always"
 
     @property
     def syncs_every_write(self) -> bool:

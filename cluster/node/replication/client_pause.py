@@ -24,4 +24,4 @@ def holds_stream(host: ReplicaHost) -> bool:
         return True
     # With write acks, the primary's clients wait for this replica. A failover needs its true offset.
     primary = core.members.my_primary()
-    return not (host.options.cluster_write_acks or core.is_failing_over or primary is None or primary.failing)
+    return not (core.settings.write_acks or core.is_failing_over or primary is None or primary.failing)

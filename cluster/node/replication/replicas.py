@@ -288,6 +288,8 @@ class ReplicaLinks:
                 self._host.world.abort(1)
         self._feed_all(b"" if is_large(len(newest)) else newest)
         self._clients.stream_flushed()
+        if self._write_acks.advance_alone():
+            self._replica_acked()
 
     def _feed_all(self, newest: bytes) -> None:
         """A replica that lacks only the stream's `newest` bytes gets those, and no copy from the backlog."""

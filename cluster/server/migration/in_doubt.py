@@ -52,7 +52,7 @@ class InDoubtKeys:
         that never learned that the key had moved. Clients may then have changed the key on the importing
         node.
         """
-        return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
+        return key in self.failed_here or (self._core is not None and self._core.settings.write_acks != 0)
 
     def of_open_slot(self, slot: int) -> Collection[bytes]:
         """Returns the slot's keys that an interrupted MIGRATE may have copied to another node. The result is

@@ -370,11 +370,11 @@ class Candidate:
         it.
 
         With cluster-write-acks the primary is not asked. Its vote would stop it from updating its list of
-        in-sync replicas, so it could not acknowledge writes if the election failed. The exception is a
-        primary that has restarted and is not serving yet. Such a primary is asked if no majority is possible
-        without it. So is the primary of an unsharded cluster, which could otherwise spare no other voter.
+        in-sync replicas, so it would need a re-election if this one failed. It is asked all the same if no
+        majority is possible without it. So is the primary of an unsharded cluster, which could otherwise
+        spare no other voter.
         """
-        return self._is_unanimous() or (self._manual.can_start and self._voters.primary_may_vote())
+        return self._manual.can_start and self._voters.primary_may_vote()
 
     def _is_unanimous(self) -> bool:
         return (
@@ -446,6 +446,7 @@ class Candidate:
         self._machine.apply(WIN)
         self._disputed_since_ms = None
         newest = self._newest_record(primary), self._newest_record(me)
+        self._eligibility.note_win(newest[0])
         by_replicas = all(record is not None and record.has_replica_lease for record in newest)
         self.take_over(primary, max(me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
 

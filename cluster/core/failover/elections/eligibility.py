@@ -41,6 +41,12 @@ class Eligibility:
             # are not proven complete may then lack acknowledged writes.
             self._local_copy.doubt_data()
 
+    def note_win(self, record: SyncRecord | None) -> None:
+        """The voters elect a replica that their record leaves out only if all that it names are lost."""
+        node_id = self._members.me.node_id
+        if record is not None and record.members and node_id not in (record.primary_id, *record.members):
+            self._local_copy.note_lost_writes(node_id)
+
     def primary_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
         primary = self.replaceable_primary() if self._members.me.is_replica else None

@@ -75,7 +75,6 @@ class Voter:
     _voters: parts.Voters
     _epochs: parts.Epochs
     _votes: parts.Votes
-    _local_copy: parts.LocalCopy
     _management: parts.Management
     _records: SyncRecords
     _crashes: Crashes
@@ -228,10 +227,7 @@ class Voter:
         primary = self._primary_to_replace(source)
         if primary is None:
             return "it is not a replica of a known master"
-        may_step_down = self._voters.primary_may_vote() or (
-            self._local_copy.is_comparing_data and self._voters.needs_every_vote()
-        )
-        if primary is self._members.me and source is not primary and not may_step_down:
+        if primary is self._members.me and source is not primary and not self._voters.primary_may_vote():
             return "it would replace this node"
         if self._records.forbids(source, primary):
             if source.is_replica and (record := self._records.about(primary)) is not None:

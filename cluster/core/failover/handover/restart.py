@@ -9,7 +9,8 @@ With cluster-write-acks, the primary has saved a list of in-sync replicas, which
 write. A report from one of them is decisive if it has not restarted, or has proven its files complete
 (data/saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of
 them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for
-one node timeout, and so does a primary that has handed over all its slots.
+one node timeout. So does a primary that has handed over all its slots, or that was the only in-sync copy and
+lacks a proof.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -25,6 +26,7 @@ from starling.cluster.core.data.migration_records import HANDED_OVER, Phase, slo
 from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.core.failover.handover.manual import ManualFailover
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
+from starling.cluster.core.failover.write_acks.lost_disks import has_lost_its_disk
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
@@ -56,7 +58,6 @@ class Restart:
     _voters: parts.Voters
     _slot_map: parts.SlotMap
     _local_copy: parts.LocalCopy
-    _management: parts.Management
     _identity: parts.Identity
     _records: SyncRecords
     _in_sync: InSyncSets
@@ -150,25 +151,7 @@ class Restart:
         return {peer.node_id for peer in known if not (self._has_left(peer) or self._has_lost_its_disk(peer))}
 
     def _has_lost_its_disk(self, peer: Peer) -> bool:
-        """Returns whether a new node runs in place of a dead in-sync replica of a self-managing cluster.
-        Waiting for that replica cannot bring any write back.
-
-        An IP address may just have passed to another machine, so without a hostname the replica gets
-        cluster-replace-after-ms to return.
-        """
-        delay_ms = 0 if peer.hostname else self._env.settings.replace_after_ms
-        if (
-            not self._management.is_managed
-            or not peer.failed
-            or self._env.now_ms - peer.failed_since_ms < delay_ms
-        ):
-            return False
-        # A hostname that several live nodes announce says nothing about their disks.
-        nodes = (self._me, *self._members.others)
-        alive = [each for each in nodes if each.machine == peer.machine and not each.failed]
-        if len(alive) != 1 or alive[0] is self._me:
-            return False
-        return alive[0].pong_received_ms > self._started_ms and not alive[0].failing
+        return has_lost_its_disk(self._env, self._members, peer, self._started_ms)
 
     def _has_left(self, peer: Peer) -> bool:
         """Returns whether an in-sync replica was reset or moved to another shard. This restarted primary need
@@ -332,7 +315,7 @@ class Restart:
         return earlier | {self._local_copy.served_id}
 
     def _is_strict(self) -> bool:
-        return bool(self._env.settings.write_acks and self._in_sync_ids())
+        return bool(self._env.settings.write_acks and (self._in_sync_ids() or self._in_sync.is_only_copy()))
 
     def _up_to_date_replicas(self) -> set[str]:
         """Returns the replicas that are certain to have every acknowledged write: in-sync replicas that have
@@ -468,6 +451,8 @@ class Restart:
         self._log("warning", f"Replica {successor.node_id} has {self._merit()}: asking it to take over.")
         if self._env.now_ms >= self._next_request_ms:
             self._next_request_ms = self._env.now_ms + HAND_OVER_RETRY_MS
+            if self._in_sync.is_only_copy() and not self._local_copy.data.state.is_complete:
+                self._local_copy.note_lost_writes(successor.node_id)
             self._in_sync.allow_election_of(successor.node_id)
             self._outbox.send(successor, RestartedWithoutData(*self._outbox.header()))
 

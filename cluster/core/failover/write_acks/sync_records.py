@@ -30,6 +30,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+from starling.cluster.core.failover.write_acks.lost_disks import has_lost_its_disk
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
@@ -160,7 +161,15 @@ class SyncRecords:
         ):
             return False
         has_won = candidate is primary and candidate.config_epoch > record.config_epoch
-        return not has_won and candidate.node_id not in (record.primary_id, *record.members)
+        copies = record.primary_id, *record.members
+        return not (has_won or candidate.node_id in copies or self._are_lost(copies))
+
+    def _are_lost(self, node_ids: Iterable[str]) -> bool:
+        """Returns whether `cluster-write-acks auto` gives up on these in-sync copies."""
+        return self._env.settings.acks_alone and all(
+            peer is not None and has_lost_its_disk(self._env, self._members, peer, peer.failed_since_ms)
+            for peer in map(self._members.get, node_ids)
+        )
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
         """Records our vote for `candidate` to take these slots from `primary`. The caller saves nodes.conf.

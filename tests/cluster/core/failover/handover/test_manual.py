@@ -93,6 +93,8 @@ def test_with_one_or_two_primaries_the_replaced_one_votes(primaries: int, mode: 
 
 def test_with_write_acks_a_primary_does_not_vote_for_its_own_replacement() -> None:
     core = make_core(write_acks=1, slots=(1, 2), members=1)
+    add_member(core, 2, slots=range(10, 20), epoch=2)
+    add_member(core, 3, slots=range(20, 30), epoch=3)
     deliver(core, 1, bus.Update(node_id(1), 0, bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)))
     request = bus.VoteRequest(node_id(1), 9, 9, 0, core.me.owned, True)
     assert not sent(deliver(core, 1, request), bus.Vote)

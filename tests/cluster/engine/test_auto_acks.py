@@ -1,0 +1,265 @@
+"""Tests `cluster-write-acks auto`, which waits for all in-sync replicas, however few there are."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from starling.protocol.gossip.capabilities import RELEASE_1_4
+from starling.tools.sim.nodes.network import Conditions
+from tests.cluster.node.endpoints import Connection
+from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
+from tests.cluster.node.simulated import (
+    Cluster,
+    config_set,
+    crash_all,
+    info_fields,
+    is_error,
+    owns_slots,
+    power_off,
+    start_all,
+)
+
+pytestmark = pytest.mark.slow
+DEFAULTS = {"real_defaults": True, "cluster_write_acks": "auto", "appendonly": "yes", "appendfsync": "always"}
+
+
+def formed(shards=3, replicas=1, **settings):
+    shard = Shard(shards, replicas, **DEFAULTS | settings)
+    shard.until(lambda: in_sync(shard.primary) == {*shard.replicas}, TIMEOUT_MS)
+    shard.write()
+    return shard
+
+
+def in_sync(host):
+    ids = host.node.core.agreed_in_sync or ()
+    return {each for each in host._cluster.hosts if each is not host and each.node_id in ids}
+
+
+def cluster_info(host):
+    return info_fields(host.call("CLUSTER", "INFO"))
+
+
+def timed_write(shard):
+    began_us = shard.simulation.now_us
+    shard.write(1)
+    return (shard.simulation.now_us - began_us) // 1000 - 50
+
+
+def take_over(shard, host, timeout_ms=5 * TIMEOUT_MS):
+    shard.until(lambda: owns_slots(host) and shard.is_ok(host), timeout_ms)
+
+
+@pytest.mark.parametrize("shards", [1, 2, 3])
+def test_a_primary_without_replicas_answers_at_once_and_keeps_its_writes(shards):
+    cluster = Cluster(1, shards, **DEFAULTS)
+    cluster.form(shards)
+    primary = cluster.hosts[0]
+    assert primary.call("RPUSH", KEY, "a") == 1
+    began_us = cluster.simulation.now_us
+    assert [primary.call("RPUSH", KEY, "b") for _ in range(10)] == [*range(2, 12)]
+    assert cluster.simulation.now_us - began_us < 100_000
+    assert info_fields(primary.call("INFO", "replication"))["write_acks"] == "auto"
+    power_off(cluster.hosts, random.Random(1))
+    start_all(cluster.hosts)
+    cluster.until(lambda: primary.call("LLEN", KEY) == 11, 5000)
+    assert primary.call("RPUSH", KEY, "c") == 12
+
+
+@pytest.mark.parametrize("shards", [1, 2, 3])
+def test_a_dead_replica_leaves_the_set_at_once_and_joins_again(shards):
+    shard = formed(shards)
+    shard.replica.crash()
+    assert timed_write(shard) < 300
+    assert not in_sync(shard.primary)
+    shard.replica.start()
+    shard.until(lambda: in_sync(shard.primary) == {shard.replica}, 5000)
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("fast", ["yes", "no"])
+def test_a_silent_replica_causes_a_pause_of_a_second_and_no_error(fast):
+    shard = formed(cluster_fast_failover=fast)
+    shard.replica.world.pause()
+    assert 1000 <= timed_write(shard) < 1400
+    assert timed_write(shard) < 50
+    assert shard.primary.call("LLEN", KEY) == len(shard.written)
+
+
+def test_a_write_waits_for_a_replica_that_stalls_briefly():
+    shard = formed()
+    shard.replica.world.pause()
+    client = Connection(shard, shard.primary)
+    client.send("RPUSH", KEY, "unacknowledged")
+    shard.run(500)
+    assert not client.replies
+    shard.primary.crash()
+    shard.replica.world.resume()
+    take_over(shard, shard.replica)
+    assert shard.replica.call("LRANGE", KEY, "0", "2") == shard.written
+
+
+def test_a_replica_joins_a_primary_that_never_stops_writing():
+    shard = formed()
+    shard.replica.crash()
+    shard.write()
+    shard.network.conditions = Conditions(latency_us=5000)
+    shard.replica.start()
+    client = Connection(shard, shard.primary)
+    for _ in range(4000):
+        client.send("INCR", f"{KEY}:counter")
+        shard.run(1)
+    assert in_sync(shard.primary) == {shard.replica}
+    assert client.replies == [*range(1, len(client.replies) + 1)]
+
+
+def test_a_partitioned_primary_acknowledges_nothing():
+    shard = formed()
+    client = Connection(shard, shard.primary)
+    shard.isolate(shard.primary)
+    client.send("RPUSH", KEY, "lost")
+    take_over(shard, shard.replica)
+    shard.until(lambda: client.replies, TIMEOUT_MS)
+    assert is_error(client.replies[0], b"NOREPLICAS")
+    shard.write()
+    shard.network.heal()
+    shard.until(lambda: not owns_slots(shard.primary), 5 * TIMEOUT_MS)
+    shard.assert_nothing_lost()
+
+
+def test_the_successor_of_a_crashed_primary_writes_alone_within_a_second_and_a_half():
+    shard = formed(cluster_fast_failover="yes")
+    shard.run(2 * TIMEOUT_MS)
+    began_us = shard.simulation.now_us
+    shard.primary.crash()
+    take_over(shard, shard.replica)
+    shard.write(1)
+    assert shard.simulation.now_us - began_us < 1_500_000
+
+
+@pytest.mark.parametrize("files", ["always", "everysec"])
+def test_the_shard_waits_for_its_only_in_sync_copy(files):
+    shard = formed(appendfsync=files)
+    shard.replica.crash()
+    shard.write()
+    shard.primary.crash()
+    shard.replica.start()
+    shard.run(5 * TIMEOUT_MS)
+    assert not owns_slots(shard.replica)
+    assert cluster_info(shard.replica)["cluster_failover_blocked"] in ("not-in-sync", "no-data")
+    shard.primary.start()
+    shard.assert_nothing_lost()
+    assert "cluster_lost_writes_age_ms" not in cluster_info(shard.primary)
+
+
+@pytest.mark.parametrize("files", ["always", "everysec"])
+def test_a_primary_that_was_alone_does_not_wait_for_its_replica_after_a_restart(files):
+    shard = formed(appendfsync=files)
+    shard.replica.crash()
+    shard.write()
+    shard.restart(shard.primary)
+    shard.until(lambda: not is_down(shard.primary.call("LLEN", KEY)), 2 * TIMEOUT_MS)
+    shard.write()
+    shard.assert_nothing_lost()
+
+
+def test_a_change_to_auto_ends_the_wait_for_a_replica_that_was_given_up():
+    shard = formed(cluster_write_acks="1", appendfsync="everysec")
+    shard.replica.crash()
+    config_set(shard.alive(), "cluster-write-acks", "auto")
+    shard.write()
+    shard.restart(shard.primary)  # With the number again.
+    shard.until(lambda: shard.primary.call("LLEN", KEY) == len(shard.written), 3 * TIMEOUT_MS)
+
+
+def leave_primary_alone(shard):
+    """Returns the writes that the first replica has, which are more than the second has."""
+    for replica in reversed(shard.replicas):
+        kept = [*shard.written]
+        replica.crash()
+        shard.write()
+    return kept
+
+
+def test_the_replica_with_the_most_data_replaces_an_only_copy_that_returns_empty():
+    shard = formed(replicas=2)
+    shard.written = leave_primary_alone(shard)
+    shard.restart(shard.primary, files={})
+    start_all(shard.replicas)
+    take_over(shard, shard.replica)
+    shard.assert_nothing_lost()
+    assert int(cluster_info(shard.primary)["cluster_lost_writes_age_ms"]) > 0
+
+
+def test_the_same_holds_if_it_returns_as_a_new_node():
+    shard = formed(replicas=2)
+    config_set([shard.primary], "cluster-announce-hostname", "first")
+    shard.run(TIMEOUT_MS)
+    shard.written = leave_primary_alone(shard)
+    shard.primary.crash()
+    start_all(shard.replicas)
+    shard.run(4 * TIMEOUT_MS)
+    assert not any(map(owns_slots, shard.replicas))
+    shard.primary.restore_directory({})
+    shard.primary.settings |= {"cluster_announce_hostname": "first"}
+    shard.primary.start()
+    shard.primary.call("CLUSTER", "MEET", shard.hosts[1].host, "7000")
+    take_over(shard, shard.replica, 10 * TIMEOUT_MS)
+    assert shard.held_by(shard.replica) == shard.written
+    assert "cluster_lost_writes_age_ms" in cluster_info(shard.replica)
+
+
+@pytest.mark.parametrize("acks", ["auto", "1"])
+@pytest.mark.parametrize("mode", [(), ("FORCE",)])
+@pytest.mark.parametrize("shards", [1, 2, 3])
+def test_a_manual_failover_works_with_any_number_of_shards(shards, mode, acks):
+    shard = formed(shards, cluster_write_acks=acks)
+    for successor, other in (shard.replica, shard.primary), (shard.primary, shard.replica):
+        assert successor.call("CLUSTER", "FAILOVER", *mode) == b"OK"
+        take_over(shard, successor, 1000)
+        shard.until(lambda: in_sync(successor) == {other}, 1000)  # noqa: B023 - called at once
+        shard.write()
+        shard.run(2 * TIMEOUT_MS)
+    shard.assert_nothing_lost()
+
+
+def test_it_acts_as_0_until_the_last_member_is_upgraded_and_never_reverts():
+    shard = Shard(**DEFAULTS | {"cluster_write_acks": "0"})
+    old = shard.hosts[-1]
+
+    def start_old():
+        shard.restart(old)
+        old.node.core.me.capabilities = RELEASE_1_4
+        shard.settle()
+
+    def acks():
+        return info_fields(shard.owner().call("INFO", "replication")).get("write_acks")
+
+    start_old()
+    shard.changed["cluster-write-acks"] = "auto"
+    config_set(shard.hosts[:-1], "cluster-write-acks", "auto")
+    shard.restart(shard.primary)
+    shard.settle()
+    shard.write()
+    assert acks() is None
+    assert cluster_info(shard.primary)["cluster_write_acks_waits_for"] == f"{old.host}.7000"
+
+    shard.restart(old)
+    shard.until(lambda: in_sync(shard.primary) == {shard.replica}, TIMEOUT_MS)
+    assert "cluster_write_acks_waits_for" not in cluster_info(shard.primary)
+    shard.changed["cluster-write-acks"] = "0"
+    start_old()
+    shard.changed["cluster-write-acks"] = "auto"
+    crash_all(shard.hosts[:-1])
+    start_all(shard.hosts[:-1])
+    shard.assert_nothing_lost()
+    assert acks() == "auto"
+
+
+def test_a_node_that_joins_while_a_member_is_dead_learns_that_auto_is_in_effect():
+    shard = formed()
+    shard.replica.crash()
+    new = shard.add_host()
+    new.call("CLUSTER", "MEET", shard.primary.host, "7000")
+    shard.until(lambda: new.node.core.settings.acks_alone, TIMEOUT_MS)
