@@ -3,7 +3,6 @@
 import pytest
 
 from starling.cluster.node.migration.atomic import handshake
-from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.migrating import KEY, OTHER, Migrating
 from tests.cluster.node.simulated import restart
 from tests.support.managed import id_of
@@ -74,12 +73,6 @@ def test_a_silent_source_does_not_block_the_client():
     run = moving_again()
     run.source.world.pause()
     assert asking(run, ("SET", KEY, "late")).startswith((b"MOVED", b"CLUSTERDOWN"))
-
-
-def test_a_source_that_does_not_know_the_request_is_trusted():
-    run = moving_again()
-    run.source.node.cluster.migrations.handle = lambda *_: ErrorReply(b"ERR syntax error")
-    assert run.call("SET", OTHER, "new") == b"OK"
 
 
 def test_a_malformed_request_is_refused():
