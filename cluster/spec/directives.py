@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable
 
 from starling.cluster.spec.option_kinds import (
+    AUTO,
     INT_MAX,
     LONG_MAX,
     Boolean,
@@ -602,7 +603,7 @@ class Directives:
     or, if it has written, its primary is replaced. 0 means `cluster-node-timeout`."""
     cluster_allow_reads_when_down = Boolean(default=False)
     """Serve reads while the cluster is down."""
-    cluster_write_acks = IntegerOrAuto(0, 0, 1000)
+    cluster_write_acks = IntegerOrAuto(AUTO, 0, 1000)
     """With `auto`, a client gets its reply once all in-sync replicas have the write, however few there are. A
     number also requires that many. 0 means asynchronous replication, as in Redis. See docs/durability.md."""
     cluster_write_acks_timeout_ms = Integer(1000, 1, LONG_MAX)

@@ -8,6 +8,7 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config import file as config_file
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import Sharing
+from tests.cluster.node.simulated import synced_pair
 from tests.cluster.node.single import SingleNode
 from tests.support.server_process import REDIS_7_0, STARLING
 
@@ -170,3 +171,9 @@ def test_a_snapshot_of_redis_opens_whole_and_later_writes_survive_a_kill(launch)
     node.kill()
     node.start()
     assert node.run("DBSIZE") == b":1001\r\n"
+
+
+def test_a_cluster_has_write_acks():
+    _, primary, _ = synced_pair(real_defaults=True)
+    assert primary.call("CONFIG", "GET", "cluster-write-acks")[1] == b"auto"
+    assert b"write_acks:auto" in str(primary.call("INFO", "replication")).encode()
