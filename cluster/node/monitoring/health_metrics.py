@@ -38,6 +38,20 @@ def health_metrics(server: Server, fields: Mapping[str, object]) -> Iterator[tup
         )
         is_copy = int("cluster_node_id_in_use" in fields)
         yield "starling_node_id_in_use", "1 while another process has this node's id", [({}, is_copy)]
+        yield from _copy_metrics(fields, gets_writes=gets_writes)
+
+
+def _copy_metrics(fields: Mapping[str, object], *, gets_writes: bool) -> Iterator[tuple[str, str, Values]]:
+    is_alone = gets_writes and fields.get("write_acks") == "auto" and not fields.get("cluster_in_sync_ids")
+    yield "starling_only_in_sync_copy", "1 while this primary has no in-sync replica", [({}, int(is_alone))]
+    awaited = str(fields.get("cluster_write_acks_waits_for", "")).replace(",", " ").split()
+    yield (
+        "starling_write_acks_awaited_members",
+        "Members that must be upgraded before cluster-write-acks auto takes effect",
+        [({}, len(awaited))],
+    )
+    age_s = float(str(fields.get("cluster_lost_writes_age_ms", "inf"))) / 1000
+    yield "starling_lost_writes_age_seconds", "Time since this shard may have lost writes", [({}, age_s)]
 
 
 def _refusals(server: Server, fields: Mapping[str, object]) -> dict[str, bool]:
@@ -48,7 +62,7 @@ def _refusals(server: Server, fields: Mapping[str, object]) -> dict[str, bool]:
     has_ttls = any(len(each.expiry) for each in server.databases)
     can_evict = policy.startswith("allkeys") or (policy.startswith("volatile") and has_ttls)
     # On an idle primary, the status can stay ok until a write has timed out.
-    lacks_links = number("connected_slaves") < number("write_acks")
+    lacks_links = "write_acks" in fields and number("connected_slaves") < server.options.cluster_write_acks
     return {
         "cluster-write-acks": lacks_links or fields.get("write_acks_status") == "noreplicas",
         "min-replicas-to-write": number("min_slaves_good_slaves", needed) < needed,
