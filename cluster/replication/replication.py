@@ -21,6 +21,7 @@ from typing import Protocol
 from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.formats import Formats
+from starling.cluster.spec.option_kinds import AUTO
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.data_state import DataEvent, DataStatus
 from starling.protocol.history import FIRST_TOKEN, NO_TOKEN, TOKEN, Offer, up_to
@@ -65,6 +66,7 @@ class Replication:
     data_generation     the number of times that a full sync has replaced all data
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
     has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
+    is_enabling_aof     CONFIG SET has turned the AOF on, and its first rewrite has not ended
     """
 
     def __init__(self, options: ServerOptions, rng: random.Random, links: Links) -> None:
@@ -75,7 +77,7 @@ class Replication:
         self.primary: tuple[str, int] | None = None
         self.offset = self.data_offset = self.written_offset = 0
         self.synced_offset = self.loaded_aof_offset = -1
-        self.offset_frozen = self.has_outdated_proof = False
+        self.offset_frozen = self.has_outdated_proof = self.is_enabling_aof = False
         self.pinned: Position | None = None
         self.data_generation = self.unpropagated_changes = 0
         self.data, self.divergence, self.formats = DataStatus(), Divergence(), Formats(options)
@@ -124,7 +126,12 @@ class Replication:
         """
         if self.has_outdated_proof:
             return True
-        return self.synced_offset < 0 and self._options.appendonly and self._options.appendfsync == "always"
+        if self.synced_offset >= 0:
+            return False
+        options = self._options
+        if self.is_enabling_aof and options.cluster_write_acks == AUTO:
+            return False  # As in Redis, writes go on. No files are taken for complete meanwhile.
+        return options.appendonly and options.appendfsync == "always"
 
     def position(self) -> Position:
         """Returns the replication ID, offset and earlier IDs by which nodes compare their data."""

@@ -99,6 +99,7 @@ class ConfigChanges:
         elif name == "appendonly":
             if options.appendonly:
                 host.persistence.aof_rewriter.switch_on()
+                host.server.replication.is_enabling_aof = True
             else:
                 host.persistence.aof_rewriter.switch_off()
         elif name in ("save", "stop-writes-on-bgsave-error"):

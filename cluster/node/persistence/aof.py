@@ -299,6 +299,7 @@ class AofWriter:
         self._aof_buffer.is_open = False
         self._aof_buffer.pending.clear()
         self._server.replication.synced_offset = -1
+        self._server.replication.is_enabling_aof = False
         self._unsynced_bytes = 0
         self._write_error = self._sync_error = self.drop_reason = ""
 
@@ -483,6 +484,7 @@ class AofWriter:
             if size_bytes <= self._rewound[0]:  # Later offsets now belong to other commands.
                 offset = min(offset, self._rewound[1])
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = size_bytes, offset
+            self._server.replication.is_enabling_aof = False
             self._server.primary_side.wake_waiters()
 
     def _publish_error(self) -> None:

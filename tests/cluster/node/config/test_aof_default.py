@@ -6,6 +6,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config import file as config_file
+from starling.cluster.node.persistence.aof import ON
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import Sharing
 from tests.cluster.node.simulated import synced_pair
@@ -177,3 +178,23 @@ def test_a_cluster_has_write_acks():
     _, primary, _ = synced_pair(real_defaults=True)
     assert primary.call("CONFIG", "GET", "cluster-write-acks")[1] == b"auto"
     assert b"write_acks:auto" in str(primary.call("INFO", "replication")).encode()
+
+
+def test_writes_go_on_while_config_set_creates_the_aof_and_are_durable_afterwards():
+    cluster, primary, _ = synced_pair(real_defaults=True, save="")
+    cluster.run(2000)
+    for host in cluster.hosts:
+        host.disk.rewrite_ms = 5000
+        host.call_ok("CONFIG", "SET", "appendonly", "yes")
+    count = 0
+    while any(host.node.persistence.aof.state != ON for host in cluster.hosts):
+        began_ms, count = cluster.simulation.now_ms, count + 1
+        assert primary.call("INCR", "k") == count
+        assert cluster.simulation.now_ms - began_ms < 100
+        cluster.run(200)
+    assert count > 20
+    for host in cluster.hosts:
+        host.crash()
+        host.disk.cut_power(random.Random(1))
+        host.start()
+    cluster.until(lambda: primary.call("GET", "k") == b"%d" % count, 30_000)
