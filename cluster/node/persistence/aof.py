@@ -23,7 +23,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
-from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
+from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.persistence.child_progress import ChildTracker
 from starling.cluster.node.persistence.saved_writes import SavedWrites
@@ -150,15 +150,15 @@ class AofWriter:
         """Opens a temporary file for the writes that follow the fork of a rewrite, and returns the initial
         value of its checksum. Raises OSError.
         """
-        self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
-        file, self._next_error = self._open(TEMPORARY_INCREMENT), ""
+        self._world.files.remove(self.folder.path(self.folder.temporary))
+        file, self._next_error = self._open(self.folder.temporary), ""
         if self.state == WAITING:
             self.annotations.files_match_memory()
             self._continue_in(file, self._aof_buffer.fed_bytes)
         else:
             self.annotations.rewrite_begins()
             self._next = _NextIncrement(file, self._aof_buffer.fed_bytes)
-        self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
+        self._log("notice", f"Creating AOF incr file {self.folder.temporary} on background rewrite")
         seed = self.annotations.crc
         if self._aof_buffer.has_timestamps:
             self.annotations.append()  # In a batch of writes, #BATCH would precede the first timestamp.
@@ -206,7 +206,7 @@ class AofWriter:
 
     def _remove_temporary(self) -> None:
         with contextlib.suppress(*RESOURCE_ERRORS):
-            self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
+            self._world.files.remove(self.folder.path(self.folder.temporary))
 
     def _continue_in(self, file: AppendFile, fed_bytes: int) -> None:
         if self._file is not None:

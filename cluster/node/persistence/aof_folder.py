@@ -18,8 +18,6 @@ from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.aof_manifest import BASE, AofFile, CorruptManifest, Manifest, parse_manifest
 
-TEMPORARY_INCREMENT = "temp-appendonly.aof.incr"
-
 
 class AofFolderError(Exception):
     """The AOF directory cannot be used. Nothing in it has been modified."""
@@ -53,6 +51,11 @@ class AofFolder:
     def prefix(self) -> str:
         """The common prefix of the AOF file names (`appendfilename`)."""
         return self._options.appendfilename
+
+    @property
+    def temporary(self) -> str:
+        """The name of a rewrite's incremental file. Servers with other prefixes may share the directory."""
+        return f"temp-{self.prefix}.incr"
 
     def path(self, name: str) -> str:
         """Returns the path of a file in the AOF directory."""
@@ -158,7 +161,7 @@ class AofFolder:
 
     def write_rewritten(self, manifest: Manifest) -> None:
         """Names a rewrite's incremental file, and writes its manifest. Runs on a thread. Raises OSError."""
-        temporary = self.path(TEMPORARY_INCREMENT)
+        temporary = self.path(self.temporary)
         for each in manifest.increments:
             if self.files.size_bytes(temporary) is not None:
                 self.files.rename(temporary, self.path(each.name), durable=False)

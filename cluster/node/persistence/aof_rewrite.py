@@ -14,7 +14,6 @@ from itertools import chain
 from zlib import crc32
 
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
-from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT
 from starling.cluster.node.persistence.aof_install import AofInstaller
 from starling.cluster.node.persistence.child_progress import AOF
 from starling.cluster.node.persistence.file_choice import describe_aof
@@ -324,7 +323,7 @@ class AofRewriter:
         self._aof.adopt_increment()
         self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - began_ns)
         for each in rewrite.manifest.increments:
-            renamed = f"the temporary AOF incr file {TEMPORARY_INCREMENT} into {each.name}"
+            renamed = f"the temporary AOF incr file {self._folder.temporary} into {each.name}"
             self._log("notice", f"Successfully renamed {renamed}")
         if rewrite.dir != self._options.dir:
             self._forget_old_files()

@@ -87,3 +87,13 @@ def test_stale_history_files_are_removed_at_startup(appendonly: str) -> None:
     single.start(appendonly=appendonly)
     assert "appendonlydir/old.aof" not in single.disk.contents
     assert b"old.aof" not in single.disk.contents[MANIFEST]
+
+
+def test_a_server_leaves_the_rewrite_of_one_with_another_prefix_alone():
+    single = SingleNode(appendonly="yes", appendfilename="b.aof")
+    theirs = "appendonlydir/temp-appendonly.aof.incr"
+    single.disk.contents[theirs] = b"their writes"
+    single.restart()
+    single.connect().send(b"BGREWRITEAOF\r\n", wait_ms=500)
+    assert single.logged("Background AOF rewrite finished successfully")
+    assert single.disk.contents[theirs] == b"their writes"
