@@ -8,6 +8,7 @@ import subprocess
 import pytest
 import yaml
 
+from starling.cluster.spec.options import DIRECTIVES
 from tests.containers.chart import IMAGE, TLS, config_of, helm, options_of, pod_of, render
 from tests.containers.engine import run
 from tests.containers.release import CHART
@@ -52,6 +53,22 @@ def test_the_shape_sets_the_pod_count_and_only_a_directive_changes_the_pods(rend
     assert (default["replicas"], larger["replicas"]) == (6, 16)
     assert larger["template"] == default["template"]
     assert render(config={"hz": 20})["StatefulSet"]["spec"]["template"] != default["template"]
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        ({}, ["auto", "yes", "always"]),
+        ({"persistence": {"enabled": False}}, ["auto", "yes", "always"]),
+        ({"config": {"save": "", "cluster-write-acks": "auto"}}, ["auto", "yes", "always"]),
+        ({"cache": True}, ["0", "no", "everysec"]),
+        ({"cache": True, "config": {"appendonly": True}}, ["0", "yes", "everysec"]),
+    ],
+)
+def test_the_nodes_are_durable_unless_the_release_is_a_cache(render, values, expected):
+    options = options_of(render(**values))
+    names = "cluster-write-acks", "appendonly", "appendfsync"
+    assert [DIRECTIVES[name].show(options.value(DIRECTIVES[name])) for name in names] == expected
 
 
 def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
@@ -159,6 +176,7 @@ def test_the_check_job_drains_removed_pods_and_checks_before_a_rolling_update(
     ("values", "pods", "acks"),
     [
         ({}, 3, 1),
+        ({"cache": True}, 3, 0),
         ({"tls": TLS, "shards": 1, "config": {"cluster-write-acks": 0}}, 3, 0),
         ({"replicas": 4, "spares": 1, "config": {"cluster-write-acks": 2}}, 6, 2),
     ],

@@ -8,10 +8,14 @@ replicas: 1
 # Pods without data that wait to replace a failed one.
 spares: 0
 # With true, there is one shard, and the Service looks like one standalone Redis to any client. Leave `shards` as
-# it is. There are at least 2 replicas, and config.cluster-write-acks defaults to 1. An upgrade cannot change this.
+# it is. There are at least 2 replicas, and config.cluster-write-acks defaults to 1 without `cache`.
+# An upgrade cannot change this.
 unsharded: false
 # With true, the Service NAME-standalone lets clients without cluster support reach all shards, on port 6379.
 oneAddress: false
+# By default, no acknowledged write is lost while the volume of one in-sync copy survives. With true, writes wait for
+# neither replicas nor the disk: cluster-write-acks 0, appendonly no and appendfsync everysec. `config` overrides these.
+cache: false
 
 image:
   # Build Starling's Dockerfile and push it to your registry. There is no public image.
@@ -24,7 +28,6 @@ imagePullSecrets: []
 # Directives for all nodes, as in redis.conf. A list repeats its directive. A change restarts the pods one by one.
 config:
   activedefrag: "yes"
-  appendonly: "yes"
   cluster-node-timeout: 5000
 
 auth:

@@ -43,7 +43,7 @@ cluster-unsharded yes
 standalone-{{ $suffix }} 6379
 standalone-replica-{{ $suffix }} 6380
 sentinel-{{ $suffix }} 26379
-{{- if kindIs "invalid" (index .Values.config "cluster-write-acks") }}
+{{- if and (not .Values.cache) (kindIs "invalid" (index .Values.config "cluster-write-acks")) }}
 {{- /* With two replicas, one is left to acknowledge writes while a pod restarts. */}}
 cluster-write-acks 1
 {{- end }}
@@ -61,7 +61,16 @@ recovery-max-lag 60
   "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" "requirepass-file"
   "masterauth-file" "cluster-secret-file" "cluster-unsharded" "standalone-port" "standalone-tls-port"
   "standalone-replica-port" "standalone-replica-tls-port" "sentinel-port" "sentinel-tls-port" }}
+{{- /* Without its line, the AOF would be off with `save ""`, and in a pod that returns to release 1.4. */}}
+{{- $config := dict "appendonly" "yes" }}
+{{- if .Values.cache }}
+{{- $config = dict "cluster-write-acks" 0 "appendonly" "no" "appendfsync" "everysec" }}
+{{- end }}
+{{- /* `merge` would take false and "" for missing values. */}}
 {{- range $directive, $setting := .Values.config }}
+{{- $_ := set $config $directive $setting }}
+{{- end }}
+{{- range $directive, $setting := $config }}
 {{- if has $directive $reserved }}
 {{- fail (printf "config.%s cannot be set, because the chart manages it; see values.yaml" $directive) }}
 {{- end }}
