@@ -1,4 +1,4 @@
-"""Recognizes a node whose release the tools refuse, as the nodes of this release do."""
+"""Recognizes a node whose release the tools refuse, as the nodes of this release do, or treat apart."""
 
 from __future__ import annotations
 
@@ -12,6 +12,11 @@ from starling.tools.lib.errors import AdminError
 def is_too_old(fields: Mapping[str, str]) -> bool:
     """Takes the fields of INFO. Redis and Valkey are never too old."""
     return _numbers(fields.get("starling_version", OLDEST_RELEASE)) < _numbers(OLDEST_RELEASE)
+
+
+def has_async_defaults(fields: Mapping[str, str]) -> bool:
+    """Whether the server is Redis, Valkey or a release before 2.0, which by default have no AOF or acks."""
+    return _numbers(fields.get("starling_version", "")) < [2]
 
 
 def require_supported(name: str, fields: Mapping[str, str]) -> None:

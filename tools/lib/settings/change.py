@@ -24,6 +24,7 @@ from starling.tools.lib.client.waiting import when_loaded
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.standalone import member_address
+from starling.tools.lib.settings.durability import CACHE_SETTINGS
 from starling.tools.lib.settings.rewriting import rewrite_obstacle, save_config
 from starling.tools.lib.settings.servers import Servers
 from starling.tools.lib.settings.state import (
@@ -41,7 +42,7 @@ from starling.tools.lib.settings.values import OTHER_DEFAULTS, accepts, default_
 _REPLY_TIMEOUT_S = 30.0
 _CONNECTIONS = 32
 _NO_SHARED_STATE = (Refusal.UNKNOWN_SUBCOMMAND, Refusal.NO_CLUSTER)
-_VARYING_DEFAULTS = {*OTHER_DEFAULTS, "cluster-fast-failover", "cluster-sick-failover"}
+_VARYING_DEFAULTS = {*OTHER_DEFAULTS, "cluster-fast-failover", "cluster-sick-failover"} - {*CACHE_SETTINGS}
 
 
 class Changes:

@@ -11,6 +11,7 @@ from importlib import import_module
 from starling.cluster.spec.no_effect import NO_EFFECT
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.lib.console.units import first_few
+from starling.tools.lib.settings.durability import CACHE_SETTINGS
 from starling.tools.lib.settings.state import DIRECTIVE, LIBRARY, USER, is_secret
 
 OTHER_DEFAULTS = {
@@ -18,8 +19,9 @@ OTHER_DEFAULTS = {
     "repl-backlog-size": "10485760",
     "hide-user-data-from-log": "yes",
     **dict.fromkeys(("lazyfree-lazy-eviction", "lazyfree-lazy-expire", "lazyfree-lazy-user-flush"), "yes"),
+    **CACHE_SETTINGS,
 }
-"""The defaults of Redis or Valkey that are not Starling's."""
+"""The defaults of Redis, Valkey or release 1.4 that are not ours."""
 _IMPLIED_RULES = {"sanitize-payload", "resetchannels", "alldbs"}
 """The rules that only some servers list."""
 _HASH = re.compile(r"(?<= )#[0-9a-f]{64}")
