@@ -50,6 +50,7 @@ from starling.tools.lib.local.unsharded import (
 from starling.tools.lib.members.membership import new_secret
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import view
+from starling.tools.lib.settings.durability import CACHE_SETTINGS
 from starling.tools.up.lock import starting
 from starling.tools.up.resize import Resize, is_resize_wanted
 from starling.tools.up.resize_state import delete_resize_state, read_resize_state
@@ -93,6 +94,14 @@ OneAddress = Annotated[
 Secret = Annotated[
     bool, typer.Option("--secret", help="Protect the cluster bus with a new random cluster-secret.")
 ]
+Cache = Annotated[
+    bool,
+    typer.Option(
+        "--cache",
+        help="Reply without waiting for replicas or the disk, so that a failure can lose writes. It sets "
+        "cluster-write-acks 0, appendonly no and appendfsync everysec, which the cluster keeps.",
+    ),
+]
 
 
 @app.command()
@@ -119,6 +128,7 @@ def up(
     ] = False,
     tls: Tls = False,
     secret: Secret = False,
+    cache: Cache = False,
     option: Annotated[
         list[str] | None,
         typer.Option(
@@ -137,7 +147,7 @@ def up(
     """
     with ExitStack() as lock:
         lock.enter_context(starting(folder))
-        given = parse_options(option or [], folder)
+        given = {**(CACHE_SETTINGS if cache else {}), **parse_options(option or [], folder)}
         layout, size = _wanted(folder, given, Size(primaries, replicas), port, tls=tls, unsharded=unsharded)
         given = _with_one_address(given, layout, folder, is_wanted=one_address)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)

@@ -44,6 +44,14 @@ def test_options_set_the_layout(tmp_path: Path, layouts: list[Layout]) -> None:
     assert layouts == [Layout(7100, 4, 0, NEW_OPTIONS | {"cluster-node-timeout": "1000"})]
 
 
+def test_a_cache_opts_out_of_durability_unless_an_option_says_otherwise(
+    tmp_path: Path, layouts: list[Layout]
+) -> None:
+    main(["up", "--dir", str(tmp_path), "--port", "7100", "--cache", "--option", "appendonly=yes"])
+    chosen = {"cluster-write-acks": "0", "appendonly": "yes", "appendfsync": "everysec"}
+    assert layouts == [Layout(7100, 3, 1, NEW_OPTIONS | chosen)]
+
+
 def test_a_new_cluster_can_decline_fast_failover(tmp_path: Path, layouts: list[Layout]) -> None:
     main(["up", "--dir", str(tmp_path), "--port", "7100", "--option", "cluster-fast-failover=no"])
     assert layouts == [Layout(7100, 3, 1, NEW_OPTIONS | {"cluster-fast-failover": "no"})]

@@ -9,8 +9,10 @@ from collections.abc import Sequence
 
 from starling.cluster.spec.option_kinds import quote
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools.lib.client.connection import Client, as_dict
+from starling.tools.lib.client.connection import Client, as_dict, info
+from starling.tools.lib.client.releases import has_async_defaults
 from starling.tools.lib.local.node_dir import NodeDir
+from starling.tools.lib.settings.durability import CACHE_SETTINGS
 
 _SET_BY_UP = {
     *("port", "tls-port", "cluster-enabled", "replicaof"),
@@ -22,11 +24,14 @@ def adopt(node_dir: NodeDir, pid: int, client: Client) -> None:
     """Saves a running node's settings and pid in its directory. Raises AdminError if CONFIG GET fails."""
     reply = [each.decode(errors="surrogateescape") for each in client.call("CONFIG", "GET", "*")]
     values = as_dict(reply)
+    defaults = {name: option.show(option.default) for name, option in DIRECTIVES.items()}
+    if has_async_defaults(info(client, "server")):  # Saving its defaults would keep them after the upgrade.
+        defaults |= CACHE_SETTINGS
     node_dir.add_config(
         *(
             f"{name} {quote(values[name])}"
-            for name, option in DIRECTIVES.items()
-            if name in values and values[name] != option.show(option.default)
+            for name, default in defaults.items()
+            if name in values and values[name] != default
             # A password that comes from a file stays there.
             if name not in _SET_BY_UP and not values.get(f"{name}-file")
         )

@@ -20,14 +20,15 @@ _HEAD_BYTES = 4096
 
 
 def value_at_start(wanted: str, previous: str, rdb: Path, aof_folder: Path) -> str:
-    """Returns the value of `appendonly` with which a node that ran with `previous` loads all its data."""
+    """Returns the value of `appendonly` with which a node that ran with `previous` loads all its data.
+    Without a `previous` value, it had the default of its release, which may be either.
+    """
     rdb_ns = rdb.stat().st_mtime_ns if rdb.exists() else 0
     aof_ns = max((path.stat().st_mtime_ns for path in aof_folder.glob("*")), default=0)
     if not wanted or not aof_ns or (rdb_ns and _describes_aof(rdb)):
         return wanted
-    if previous == "yes":
-        return "yes" if wanted == "no" and aof_ns >= rdb_ns else wanted
-    return "no" if wanted == "yes" and rdb_ns > aof_ns else wanted
+    newer = "yes" if aof_ns >= rdb_ns else "no"
+    return newer if previous in ("", newer) and wanted in ("yes", "no") else wanted
 
 
 def _describes_aof(rdb: Path) -> bool:
