@@ -40,6 +40,17 @@ groups:
           redis_connected_slaves == 0 and on (instance) redis_instance_info{role="master"}
           unless on (instance) starling_autopilot_is_spare == 1
         for: 5m
+      - alert: OneInSyncCopy  # no replica could take over; delete this rule if the cluster has no replicas
+        expr: starling_only_in_sync_copy == 1
+        for: 5m
+        annotations: {findings: one-in-sync-copy}
+      - alert: WritesLost  # the only in-sync copy returned without its data
+        expr: starling_lost_writes_age_seconds < 86400
+        annotations: {findings: writes-lost}
+      - alert: UpgradeUnfinished  # cluster-write-acks auto still acts as 0
+        expr: starling_write_acks_awaited_members > 0
+        for: 6h
+        annotations: {findings: write-acks-await-upgrade}
       - alert: NoVoterMayFail  # one more failure would stop an unsharded cluster
         expr: 2 * (starling_voters_reachable - 1) <= starling_voters
         for: 5m

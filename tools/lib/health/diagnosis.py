@@ -6,6 +6,7 @@ from starling.tools.lib.health import (
     archive,
     autopilot,
     bus,
+    copies,
     indexes,
     links,
     nodes,
@@ -13,6 +14,7 @@ from starling.tools.lib.health import (
     releases,
     settings,
     slots,
+    upgrade,
     writes,
 )
 from starling.tools.lib.health.findings import Finding, Kind, Severity, worst
@@ -33,6 +35,8 @@ _RULES = (
     nodes.find,
     links.find,
     writes.find,
+    copies.find,
+    upgrade.find,
     slots.find,
     autopilot.find,
     settings.find,

@@ -60,6 +60,10 @@ def loss_from(name: str, old: str | None, new: str | None) -> str:
             return "the keys that this policy evicts at maxmemory"
         case ("appendonly", "no") | ("save", ""):
             return "what is not saved in another way, once all copies restart"
+        case "appendfsync", "everysec" | "no" if old != "no":
+            return "the latest writes if the power of all copies fails"
+        case "cluster-write-acks", "0":
+            return "the latest writes in a failover, even acknowledged ones"
     return _RESTART_LOSSES.get(name, "")
 
 

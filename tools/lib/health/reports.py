@@ -66,6 +66,11 @@ class NodeReport:
         return WriteAcks() if self.fields.get("cluster_write_acks_waits_for") and not acks.required else acks
 
     @property
+    def data_bytes(self) -> int:
+        """The memory of what a snapshot holds, which leaves out the search indexes."""
+        return max(0, self.number("used_memory_dataset") - self.number("search_used_memory_indexes"))
+
+    @property
     def links(self) -> list[dict[str, str]]:
         """The fields of each replica that INFO lists."""
         lines = (self.fields.get(f"slave{index}") for index in range(self.number("connected_slaves")))
@@ -134,6 +139,11 @@ class ClusterReport:
 
     def replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return self._replicas[primary.id]
+
+    def other_copies(self, primary: MemberStatus) -> list[MemberStatus]:
+        """The replicas, and the replaced primaries of the shard, which are spares until they return."""
+        former = (each for each in self._replicas[""] if each.role == "spare" and each.health == "fail")
+        return [*self.replicas(primary), *(each for each in former if "" != each.shard == primary.shard)]
 
     def live_replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return [each for each in self.replicas(primary) if not self.is_down(each)]

@@ -9,6 +9,7 @@ from starling.tools.lib.client.connection import Client, parse_fields, show
 from starling.tools.lib.client.waiting import loaded_cluster_text
 from starling.tools.lib.health import writes
 from starling.tools.lib.health.bus import BUS_UNREACHABLE
+from starling.tools.lib.health.copies import awaited_copy
 from starling.tools.lib.health.findings import Finding, Kind, of_kinds
 from starling.tools.lib.health.links import REPLICA_SYNCING
 from starling.tools.lib.health.nodes import NOT_READY
@@ -47,10 +48,16 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     shortages = of_kinds(writes.find(report), writes.WRITES_AWAIT_SYNC, writes.TOO_FEW_REPLICAS)
     refusing = {each.nodes[0] for each in shortages}
     for primary in report.owners:  # A wait would not bring a replica that is gone.
-        required = report.of(primary).write_acks.required
+        node = report.of(primary)
+        required = node.write_acks.required
         if primary.id in refusing and 0 < required <= len(report.replicas(primary)):
             text = f"{primary.name} has too few in-sync replicas to accept writes"
             yield writes.WRITES_AWAIT_SYNC.found([primary], text)
+        elif not required and node.fields.get("write_acks_status", "ok") != "ok":
+            text = f"{primary.name} accepts no writes until the voters have stored its in-sync set"
+            yield writes.WRITES_AWAIT_SYNC.found([primary], text)
+        elif text := awaited_copy(report, primary):
+            yield REPLICA_SYNCING.found([primary], text)
 
 
 def _lacks(node: NodeReport, views: Mapping[str, Mapping[str, Member]]) -> Iterator[tuple[Kind, str]]:

@@ -11,7 +11,7 @@ from starling.tools.lib.health.findings import Remedy
 from starling.tools.lib.health.reports import NodeReport
 
 _STOP_WRITES = "stop-writes-on-bgsave-error"
-FIRST_AID = {"appendonly": "yes", _STOP_WRITES: "yes", "appendfsync": "everysec"}
+FIRST_AID = {"appendonly": "yes", _STOP_WRITES: "yes", "appendfsync": "always"}
 """The directives that first aid sets to `no`, with the values to assume if they cannot be read."""
 _NO_DISK_FAULTS = ("allocate memory", "by signal")
 

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.lib.client.connection import key_count
+from starling.tools.lib.client.releases import has_async_defaults
 from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.health import releases
 from starling.tools.lib.health.autopilot_status import MemberStatus
+from starling.tools.lib.health.copies import is_only_copy
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity, worst
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, NO_FAILOVER, Fitness, voter_ids
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
 from starling.tools.lib.health.slots import SLOTS_UNASSIGNED
+from starling.tools.lib.health.upgrade import aof_space
 from starling.tools.lib.health.writes import is_out_of_memory, required_replicas
 from starling.tools.lib.nodes.index_usage import index_memory_note
 from starling.tools.lib.nodes.sickness import ENDED_BY, SICKNESS
@@ -227,6 +230,7 @@ class _Stop:
                 yield from self._other_users()
             yield from self._replicas_left()
         yield from self._majority()
+        yield from aof_space(self._member, self._node)
         if fault := _disk_fault(self._node):
             text = f"{self._member.name} may be unable to save, start or sync"
             yield DISK_FAILING.found([self._member], f"{text}. Its disk seems full or failing: {fault}")
@@ -338,6 +342,8 @@ class _Stop:
             f"{counted(key_count(self._node.fields), 'key')} may be lost with its disk"
         )
         text = f"No replica can take over from {member.name}: {listed or 'it has none'}. {cost}"
+        if replicas and is_only_copy(self._report, member):
+            text = f"{member.name} is the only in-sync copy of its shard. {text}"
         if self._may_be_relieved() or reasons.count(NO_FAILOVER) < self._most_replicas():
             yield NO_SUCCESSOR.found(self._shard, text)
         elif replicas:
@@ -503,9 +509,12 @@ class _Stop:
     def _add_voters(self) -> list[Remedy]:
         if self._fitness.is_unsharded:
             return [self._add_replicas(2)]
-        command = f"starling config set {self._report.entry} cluster-write-acks 0"
-        action = "Turn write acks off for the stop, so that a primary may vote for its successor"
-        loss = "the latest writes if a primary crashes meanwhile"
+        value, change, loss = "auto", "Require no replica", ""
+        if any(has_async_defaults(each.fields) for each in self._report.nodes.values()):
+            value, change = "0", "Turn write acks off"
+            loss = "the latest writes if a primary crashes meanwhile"
+        command = f"starling config set {self._report.entry} cluster-write-acks {value}"
+        action = f"{change} for the stop, so that a primary may vote for its successor"
         return [Remedy("Grow the cluster to three shards"), Remedy(action, command, loss)]
 
 
@@ -521,8 +530,7 @@ def _disk_fault(node: NodeReport) -> str:
     """A failed save counts even where it stops no writes, because a full sync needs the same disk."""
     fields, files = node.fields, node.settings.files if node.settings else None
     # A snapshot is usually smaller than the data in memory.
-    data_bytes = node.number("used_memory_dataset") - node.number("search_used_memory_indexes")
-    needed_bytes = max(_FREE_MIN_BYTES, data_bytes // 2)
+    needed_bytes = max(_FREE_MIN_BYTES, node.data_bytes // 2)
     if files and files.free_bytes is not None and files.free_bytes < needed_bytes:
         return f"it has {files.free_bytes:,} bytes free, which may not hold a snapshot"
     if (

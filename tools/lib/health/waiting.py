@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from starling.tools.lib.client.connection import Access, Client
 from starling.tools.lib.client.waiting import clock_s
+from starling.tools.lib.health.copies import awaited_copy
 from starling.tools.lib.health.diagnosis import diagnose
 from starling.tools.lib.health.findings import Severity
 from starling.tools.lib.health.nodes import ACCESS_DENIED, NO_ANSWER
@@ -48,6 +49,8 @@ def _not_serving(report: ClusterReport) -> str:
         node = report.of(member)
         if member.slots and node.fields.get("cluster_state") == "fail":
             return f"waiting for {member.name} to serve clients"
+        if awaited := awaited_copy(report, member):
+            return awaited
         if node.number("search_indexes_loading"):
             return f"waiting for {member.name} to build its search indexes"
     return ""

@@ -86,7 +86,7 @@ def _no_extra_replica(report: ClusterReport, primaries: list[MemberStatus]) -> F
     )
     # Under the autopilot, all shards have the same remedy.
     first, *rest = dict.fromkeys(
-        _addition(report, each, report.of(each).write_acks.required + 1) for each in primaries
+        replica_addition(report, each, report.of(each).write_acks.required + 1) for each in primaries
     )
     return NO_EXTRA_REPLICA.found(primaries, text, first, *(replace(each, follows=True) for each in rest))
 
@@ -108,9 +108,7 @@ def _shortage(report: ClusterReport, primary: MemberStatus, reserve: int) -> Ite
         return
     refuses = node.fields.get("write_acks_status") == "noreplicas"
     refuses |= node.number("min_slaves_good_slaves", needed) < needed
-    # A replaced primary is no replica until it returns.
-    former = (each for each in report.members if each.role == "spare" and each.health == "fail")
-    others = [*replicas, *(each for each in former if each.shard and each.shard == primary.shard)]
+    others = report.other_copies(primary)
     # A member that has just died is not flagged yet, but its primary has lost the link.
     lacks_links = node.number("connected_slaves", needed) < needed
     away = [each for each in others if report.is_down(each) or (lacks_links and not each.answers)]
@@ -137,7 +135,7 @@ def _shortage(report: ClusterReport, primary: MemberStatus, reserve: int) -> Ite
         yield WRITES_AWAIT_SYNC.found([primary], f"{text}too few replicas are in sync yet")
         return
     if kept < needed:
-        remedies.append(_addition(report, primary, needed))
+        remedies.append(replica_addition(report, primary, needed))
     text += "; ".join(causes) or f"it has {counted(usable, 'replica')}"
     yield TOO_FEW_REPLICAS.found([primary, *others], text, *dict.fromkeys(remedies))
 
@@ -155,7 +153,7 @@ def _reserve(report: ClusterReport) -> int:
     return spares + sum(max(0, kept[each.id] - wanted.get(each.id, 0)) for each in fit)
 
 
-def _addition(report: ClusterReport, primary: MemberStatus, needed: int) -> Remedy:
+def replica_addition(report: ClusterReport, primary: MemberStatus, needed: int) -> Remedy:
     status = report.status
     if not status.is_managed:  # Without the flag, the node would become a primary.
         command = f"starling add-node NEW-HOST:PORT {report.entry} --primary-id {primary.id}"
