@@ -27,7 +27,9 @@ FAST_SYNC = {"repl-diskless-sync-delay": "0"}
 
 def begin(port, *args):
     command = [*CLI, "check", f"{HOST}:{port}", "--data", *args]
-    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    )
 
 
 def finish(process, code):
@@ -105,7 +107,9 @@ def test_differences_are_named_and_repaired_for_good(serve):
             'function library "lib": only on the replica',
             *keys,
         ]
-        assert check(primary.port, "--repair").count("[OK]") == 2
+        assert "would lose its version of at least" in check(primary.port, "--repair", code=1)
+        assert replica.do("EXISTS", "extra") == b":1\r\n"
+        assert check(primary.port, "--repair", "--yes").count("[OK]") == 2
     replica.kill()
     replica.start()
     assert replica.do("EXISTS", "extra", "same") == b":1\r\n"
@@ -181,7 +185,7 @@ def test_a_repair_stops_when_the_primary_dies(serve):
     primary.ok("SET", "k", 1)
     primary.do(*UNPROPAGATED, "INCR", "k")
     primary.ok("CONFIG", "SET", "repl-diskless-sync-delay", 3600)
-    process = begin(primary.port, "--repair")
+    process = begin(primary.port, "--repair", "--yes")
     primary.wait_for_log("Delay next BGSAVE")
     primary.kill()
     assert "the repair has stopped" in finish(process, 1)
@@ -200,7 +204,7 @@ def test_an_unsharded_cluster_through_its_standalone_port_with_tls_and_a_user(tm
         cluster.client(primary).call_all([("SELECT", 3), (*UNPROPAGATED, "SET", "k", "v")])
         entry = cluster.standalone_ports[replicas[0]], *cluster.local.tls.cli_args(), "-a", "secret"
         assert "NOPERM" in check(*entry, "--user", "reader", code=1)
-        output = check(*entry, "--user", "checker", "--repair")
+        output = check(*entry, "--user", "checker", "--repair", "--yes")
         assert named(output) == ['db 3 "k": missing on the replica'] * 2
         assert output.count("[OK]") == 2
         cluster.kill(replicas[1])
@@ -214,7 +218,7 @@ def test_a_replica_that_is_loading_its_repair_replaces_a_killed_primary(tmp_path
     primary, replica = cluster.client(owner.address[1]), cluster.client(cluster.replica_of(owner).address[1])
     primary.call("MSET", *(f"{{k}}{number}" for number in range(1000)))
     primary.call(*UNPROPAGATED, "SET", "k", "v")
-    process = begin(cluster.port, "--repair")
+    process = begin(cluster.port, "--repair", "--yes")
     until("the load", lambda: info(replica, "persistence")["loading"] == "1")
     cluster.kill(owner.address[1])
     assert "writes wait or fail meanwhile" in finish(process, 1)
@@ -279,5 +283,5 @@ def test_a_cluster_passes_after_a_reshard_and_a_kill_and_one_changed_key_is_foun
             f"found the key in {time.monotonic() - passed_s:.1f} s, "
             f"longest client wait {1000 * max(map(max, waits)):.0f} ms"
         )
-        assert check(cluster.port, "--repair").count("Resynced") == 1
+        assert check(cluster.port, "--repair", "--yes").count("Resynced") == 1
         assert int(cluster.redis_cli("-c", "-p", str(cluster.port), "GET", "n0")) > 1

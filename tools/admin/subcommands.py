@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from functools import partial
+from functools import cache, partial
 from typing import Annotated
 
 import typer
 from rich.table import Table
 
+from starling.tools.admin import losses
 from starling.tools.admin.ensure import ensure_cluster
 from starling.tools.admin.hot_output import json_text, print_report
 from starling.tools.admin.verbatim import CallCommand
@@ -27,10 +28,10 @@ from starling.tools.lib.client.connection import (
     show,
 )
 from starling.tools.lib.client.waiting import when_loaded
-from starling.tools.lib.console.arguments import EntryNode, Yes, confirm
+from starling.tools.lib.console.arguments import EntryNode, Yes, confirm, confirm_loss
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.console.output import out, print_data, print_error, say
-from starling.tools.lib.console.progress import ShownProgress
+from starling.tools.lib.console.progress import RepairProgress
 from starling.tools.lib.console.units import counted, parse_bytes
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.health.advice import slow_failover
@@ -42,8 +43,8 @@ from starling.tools.lib.health.output import check_lines
 from starling.tools.lib.health.reading import read_findings
 from starling.tools.lib.members import membership
 from starling.tools.lib.members.form import form, require_empty, resolve
-from starling.tools.lib.migration import plan
-from starling.tools.lib.migration.conflicts import OnConflict
+from starling.tools.lib.migration import lost_shards, plan
+from starling.tools.lib.migration.conflicts import ConflictError, OnConflict
 from starling.tools.lib.migration.fix import fix as fix_cluster
 from starling.tools.lib.migration.move import Method
 from starling.tools.lib.migration.resharding import (
@@ -120,7 +121,7 @@ def check(
     ] = False,
     repair: Annotated[
         bool,
-        typer.Option("--repair", help="Like --data, and resync the replicas that differ, one at a time."),
+        typer.Option("--repair", help="Like --data, and resync the replicas that differ, after asking."),
     ] = False,
     timeout: Annotated[
         int,
@@ -131,6 +132,7 @@ def check(
             help="How long --data waits for a node that is silent, syncing or failing over.",
         ),
     ] = 30,
+    yes: Yes = False,
     *,
     access: Access,
 ) -> None:
@@ -148,7 +150,8 @@ def check(
         # Import here, because it loads parts of the server that the other subcommands do not need.
         from starling.tools.admin.data_check.run import check_data
 
-        raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
+        confirm_repair = partial(confirm_loss, yes=yes) if repair else None
+        raise typer.Exit(0 if check_data(parse_address(where), access, timeout, confirm_repair) else 1)
     access = access.to_any_release()
     with closing(Client(parse_address(where), access)) as client:
         with suppress(ServerError):  # This waits while the node loads its data. A BUSY one is a finding.
@@ -433,41 +436,49 @@ def fix(
         bool,
         typer.Option(
             "--with-unreachable-primaries",
-            help="Also reassign the slots of the primaries that are unreachable at the start. Their keys are "
-            "lost, even if they return later. This is refused if a node of such a shard answers and has keys "
-            "at the start.",
+            help="Also reassign the slots of the primaries that are unreachable at the start, after asking. "
+            "The cluster loses their keys. This is refused if a node of such a shard answers and has keys.",
         ),
     ] = False,
     on_conflict: Annotated[
         OnConflict,
         typer.Option(
             help="For a key that differs between the slot's owner and the importing node: keep both copies "
-            "and exit with code 1, or keep one and delete the other."
+            "and exit with code 1, or keep one and delete the other, after asking."
         ),
     ] = OnConflict.KEEP_BOTH,
+    yes: Yes = False,
     *,
     access: Access,
 ) -> None:
     """Finish or undo interrupted slot migrations, and assign slots that have no owner."""
     with closing(_connect(where, access)) as cluster:
         AutopilotInfo(cluster, say).warn_if_working()
+        report = cache(say)  # The repair looks for lost shards again.
+        lost = lost_shards.find_lost(cluster, report) if with_unreachable_primaries else set()
+        if lost:
+            confirm_loss(lost_shards.describe_loss(cluster, lost), "Give up these keys?", yes)
         for each in cancel_failing(cluster):
             say(f"slots {show_ranges(each.slots)}: cancelled an atomic migration that kept failing")
-        health = check_cluster(cluster)
-        shown = ShownProgress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
-        fix_cluster(
-            cluster,
-            shown,
-            say,
-            with_unreachable_primaries=with_unreachable_primaries,
-            on_conflict=on_conflict,
-        )
+        try:
+            _repair(cluster, lost, OnConflict.KEEP_BOTH, report)  # Only a repair finds the keys that differ.
+        except ConflictError as conflicts:
+            if on_conflict is OnConflict.KEEP_BOTH:
+                raise
+            confirm_loss([conflicts.describe_loss(on_conflict)], "Delete these copies?", yes)
+            _repair(cluster, lost, on_conflict, report)
         cluster.reload()
         wait_for_agreement(cluster)
         health = _check(cluster)
     say(*health.lines())
     if not health.is_healthy:
         raise typer.Exit(1)
+
+
+def _repair(cluster: Cluster, lost: set[str], on_conflict: OnConflict, report: lost_shards.Report) -> None:
+    health = check_cluster(cluster)
+    with RepairProgress(out, len(health.uncovered | health.open_slots.keys())) as shown:
+        fix_cluster(cluster, shown, report, may_give_up=lost, on_conflict=on_conflict)
 
 
 @app.command("add-node")
@@ -510,15 +521,24 @@ def del_node(
         str,
         typer.Argument(metavar="NODE", help="The node to remove, as a node id or HOST:PORT."),
     ],
+    yes: Yes = False,
     *,
     access: Access,
 ) -> None:
-    """Remove a node that owns no slots from the cluster, and reset it."""
+    """Remove a node that owns no slots from the cluster, and reset it.
+
+    It asks first if that gives up a replica's data while its primary does not serve.
+    """
     with closing(_connect(where, access)) as cluster:
         member = cluster.find(node, with_absent=True)
         AutopilotInfo(cluster, say).require_paused(
             f"Use `starling drain {where} {node}` and then stop the node"
         )
+        membership.require_removable(cluster, member)
+        if lost := losses.of_removal(cluster, member):
+            confirm_loss(lost, f"Remove {member.title}?", yes)
+            cluster.load()  # It may have been promoted while the question was open.
+            member = cluster.find(member.id, with_absent=True)
         membership.del_node(cluster, member, say)
     say(f"[OK] {member.title} was removed from the cluster")
 
@@ -536,17 +556,22 @@ def failover(
     takeover: Annotated[
         bool, typer.Option("--takeover", help="Skip the election as well (FAILOVER TAKEOVER).")
     ] = False,
+    yes: Yes = False,
     *,
     access: Access,
 ) -> None:
     """Promote a replica to primary, and wait until the failover is complete.
 
     Without --force or --takeover, it first waits until the replica has built its search indexes.
+    --takeover can lose acknowledged writes, and so can --force without cluster-write-acks. Then it asks
+    first.
     """
     if force and takeover:
         raise AdminError("--force and --takeover are mutually exclusive")
     option = "FORCE" if force else "TAKEOVER" if takeover else ""
     with closing(Client(parse_address(where), access)) as client:
+        lost = losses.of_failover(client, option, lambda one: Client(one.address, access), print_error)
+        confirm_loss(lost, f"Go on with the data of {show(client.address)}?", yes)
         took_s = membership.failover(client, option, report=print_error)
     say(f"[OK] {where} is now a primary, after {took_s:.1f} s")
 

@@ -22,8 +22,10 @@ from starling.tools.chaos.run import Report, Run
 from starling.tools.faults.page import read_page
 from starling.tools.faults.scenario import Step, read_scenario, read_scenario_file, rounds_of
 from starling.tools.lib.client.access import login_of, with_access
-from starling.tools.lib.client.connection import Access, parse_address
+from starling.tools.lib.client.connection import Access, info, key_count, parse_address
+from starling.tools.lib.console.arguments import Yes, confirm_loss
 from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.unsharded import REPLICAS_MIN
 from starling.tools.lib.nodes.replicas import in_sync_replicas
@@ -88,6 +90,7 @@ def chaos(
     managed: Managed = False,
     unsharded: Unsharded = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print only the final report, as JSON.")] = False,
+    yes: Yes = False,
     *,
     access: Access,
 ) -> None:
@@ -122,6 +125,8 @@ def chaos(
         log(f"random faults with --seed {seed}")
     if minutes is not None:
         rounds = _until(rounds, 60 * minutes)
+    if found:
+        confirm_loss(_keys_at_risk(found), "Inject faults into this cluster?", yes)
     folder = Path(tempfile.mkdtemp(prefix="starling-chaos-"))
     cluster = found or Cluster(folder, options)
     report, is_stopped = _play(folder, cluster, rounds, log, is_lenient=scenario is None)
@@ -192,10 +197,16 @@ def _find(where: str, access: Access, options: Options, *, is_random: bool) -> R
     return cluster
 
 
+def _keys_at_risk(cluster: RunningCluster) -> list[str]:
+    with closing(cluster):
+        keys = sum(key_count(info(node.admin)) for node in cluster.primaries())
+    risk = "Killing its nodes loses those that are neither saved nor on a replica that takes over."
+    return [f"The cluster has {counted(keys, 'key')}. {risk}"] if keys else []
+
+
 @contextmanager
 def _restored_afterwards(cluster: RunningCluster, run: Run, log: Callable[[str], None]) -> Iterator[None]:
     """Undoes the faults in a user's cluster and deletes the test keys, however the run ends."""
-    log("Warning: unsaved keys are lost if a primary restarts before it has been failed over.")
     with closing(cluster):
         try:
             yield

@@ -231,6 +231,8 @@ class Restore:
                 f"the target has a different function library named '{conflicts[0]}'. "
                 "Pass --replace to overwrite it"
             )
+        if conflicts:
+            say(f"This would replace these function libraries: {first_few(conflicts, _NAMES_SHOWN)}.")
 
     def _check_indexes(self) -> indexes.Requests:
         """Returns the definitions to restore. They belong to a whole cluster, so the files of some shards
@@ -260,14 +262,13 @@ class Restore:
         if survey.expired:
             say(f"Skipping {counted(survey.expired, 'expired key')}.")
         replace = self._options.replace
-        effect = ", overwriting keys of the same name" if held and replace else ""
-        if held and (self._inputs.patterns or not replace):
+        effect = ""
+        if held:
             with self._stage("checking the target") as stage:
                 found = passes.compare(stage)
             different, equal = found.different, found.equal
             if self._inputs.patterns:
                 self._announce_matches(found)
-                effect = f", replacing {counted(different.count, 'key')}" if different.count else effect
             elif equal and not different.count:
                 say(f"The target already has {counted(equal, 'key')} of the files.")
             if different.count and not replace:
@@ -275,6 +276,9 @@ class Restore:
                     f"the target already has {counted(different.count, 'key')} with other contents: "
                     f"{different}. Pass --replace to overwrite existing keys"
                 )
+            if different.count:
+                say(f"This would replace {counted(different.count, 'key')}: {different}.")
+                effect = f", replacing {counted(different.count, 'key')}"
             if found.growth:
                 await_target(
                     lambda: self._target.require_memory(self._nodes.layout(), found.growth, adds=True)
@@ -287,8 +291,6 @@ class Restore:
             f"{found.missing.count:,} missing, {found.different.count:,} different, {found.equal:,} equal"
         )
         say(f"The matching keys on the target: {counts}. Keys that the files lack stay as they are.")
-        if found.different.count and self._options.replace:
-            say(f"This would replace {counted(found.different.count, 'key')}: {found.different}.")
 
     def _create_indexes(self) -> None:
         """This needs all shards and the tunnels between them, which the keys and the settings do not."""

@@ -155,14 +155,14 @@ def test_fix_resumes_an_interrupted_migration(fake: FakeCluster, starling) -> No
 def test_fix_reports_progress(fake: FakeCluster, starling, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(progress, "_LINE_EVERY_S", 0)
     fake.nodes[2].slots -= {6000, 6001}
-    assert "moved 2/2 slots" in starling("fix", "127.0.0.1:1").out
+    assert "assigned 2 slots" in starling("fix", "127.0.0.1:1").out
 
 
 def test_add_node_failover_and_del_node(fake: FakeCluster, starling) -> None:
     fake.add_empty(9)
     starling("add-node", f"{HOST}:9", f"{HOST}:1", "--replica")
     assert fake.nodes[9].primary_id == fake.nodes[1].id
-    starling("failover", f"{HOST}:9", "--force")
+    starling("failover", f"{HOST}:9", "--force", "--yes")
     starling("del-node", f"{HOST}:2", f"{HOST}:1")
     assert fake.nodes[1].known == {1}
     assert "mutually exclusive" in starling("failover", f"{HOST}:9", "--force", "--takeover", code=1).err

@@ -90,6 +90,8 @@ def test_every_kind_of_difference_is_a_conflict_and_nothing_is_written(source, s
     assert f"already has {len(changes)} keys with other contents" in output
     assert "Nothing was changed" in output
     assert_equal(contents(target.port), changed)
+    output = starling("restore", at(target.port), path, "--replace", code=1)
+    assert f"This would replace {len(changes)} keys" in output
     starling("restore", at(target.port), path, "--yes", "--replace")
     assert target.call("DEL", "unrelated") == 1
     assert_equal(contents(target.port), expected)

@@ -71,12 +71,14 @@ def test_chaos_heals_an_existing_cluster_and_leaves_only_its_original_keys(
             client.set(key, "v")
     assert main(["chaos", where]) == 1
     assert "--scenario FILE or --random" in capsys.readouterr().err
-    main(["chaos", where, "--random", "--seed", "1", "--minutes", "0", "--json"])
+    assert main(["chaos", where, "--random"]) == 1
+    assert "The cluster has 3 keys. Killing its nodes loses" in capsys.readouterr().err
+    main(["chaos", where, "--random", "--seed", "1", "--minutes", "0", "--json", "--yes"])
     report = json.loads(capsys.readouterr().out)
     assert (len(report["failovers"]), report["failure"]) == (1, "")
     scenario = tmp_path / "ends-early.txt"
     scenario.write_text("kill primary-of a\npause primary-of b\ndelay 5\n")
-    assert main(["chaos", where, "--scenario", str(scenario), "--json"]) == 1
+    assert main(["chaos", where, "--scenario", str(scenario), "--json", "--yes"]) == 1
     report = json.loads(capsys.readouterr().out)
     shutil.rmtree(report["logs"])
     assert "only in a cluster that was started for this" in report["failure"]

@@ -11,7 +11,9 @@ from starling.tools.admin.data_check.digests import DigestRound
 from starling.tools.admin.data_check.repair import resync, rewrite_aof
 from starling.tools.admin.data_check.shards import connect, find_shards
 from starling.tools.lib.client.connection import Access, Address, Clients, show
+from starling.tools.lib.console.arguments import ConfirmLoss
 from starling.tools.lib.console.output import say
+from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Shard
 from starling.tools.lib.nodes.topology import Cluster
@@ -19,10 +21,13 @@ from starling.tools.lib.nodes.topology import Cluster
 _RETRY_S = 0.5
 
 
-def check_data(entry: Address, access: Access, timeout_s: float, *, repairs: bool) -> bool:
-    """Returns whether all replicas are known to have their primaries' data. Raises AdminError."""
+def check_data(entry: Address, access: Access, timeout_s: float, confirm_repair: ConfirmLoss | None) -> bool:
+    """Returns whether all replicas are known to have their primaries' data. Raises AdminError.
+
+    With `confirm_repair`, it also repairs those that differ.
+    """
     with closing(connect(entry, access)) as cluster:
-        return _Run(cluster, timeout_s).run(repairs=repairs)
+        return _Run(cluster, timeout_s).run(confirm_repair)
 
 
 class _Run:
@@ -35,11 +40,11 @@ class _Run:
         self._results: dict[tuple[Address, Address], Comparison] = {}
         """The final results, by primary and replica."""
 
-    def run(self, *, repairs: bool) -> bool:
+    def run(self, confirm_repair: ConfirmLoss | None) -> bool:
         self._compare_all()
         is_ok = self._report_unreplicated()
-        if repairs:
-            self._repair_all()
+        if confirm_repair is not None:
+            self._repair_all(confirm_repair)
         elif any(result.differing for result in self._results.values()):
             say("If the primaries have the right data, --repair replaces that of the replicas that differ.")
         return is_ok and all(result.is_equal for result in self._results.values())
@@ -102,15 +107,20 @@ class _Run:
                 say(f"[WARNING] The primary {show(shard.primary)} has no replica to compare with.")
         return is_ok
 
-    def _repair_all(self) -> None:
+    def _repair_all(self, confirm: ConfirmLoss) -> None:
+        repairs: dict[Address, list[Comparison]] = {}
         for shard in self._shards:
             results = [self._results[shard.primary, each] for each in shard.replicas]
             # Redis cannot compare, so any of its replicas may differ.
             is_redis = self._is_redis(shard.primary)
             suspects = [each for each in results if each.differing or is_redis]
+            if suspects or is_redis:
+                repairs[shard.primary] = suspects
+        losses = [_describe_loss(each) for suspects in repairs.values() for each in suspects]
+        confirm(losses, "Replace the data of these replicas?")
+        for primary, suspects in repairs.items():
             try:
-                if suspects or is_redis:
-                    self._repair(shard.primary, suspects)
+                self._repair(primary, suspects)
             except AdminError as error:
                 raise AdminError(f"the repair has stopped: {error}") from error
 
@@ -132,3 +142,11 @@ class _Run:
                 self._record(result)
                 if not result.is_equal:
                     raise AdminError(f"{show(suspect.replica)} did not pass the check after its full sync")
+
+
+def _describe_loss(suspect: Comparison) -> str:
+    keys = f"at least {counted(suspect.differing, 'key')}" if suspect.differing else "any keys that differ"
+    return (
+        f"{show(suspect.replica)} would lose its version of {keys}, "
+        f"even where that of {show(suspect.primary)} is wrong or missing."
+    )

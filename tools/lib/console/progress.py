@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn
 from rich.table import Column
 
-from starling.tools.lib.console.units import show_bytes
+from starling.tools.lib.console.units import counted, show_bytes
 
 _LINE_EVERY_S = 2.0
 
@@ -107,6 +107,29 @@ class ShownProgress(_Display, MoveProgress):
             f"{self._slots}/{self._all_slots} slots, {self._keys}/{self._all_keys} keys, "
             f"{self._keys / elapsed_s:.0f} keys/s, {size}{left} s left"
         )
+
+
+class RepairProgress(_Display, MoveProgress):
+    """Shows the slots that `starling fix` has given to a node. Nobody has counted their keys beforehand."""
+
+    def __init__(self, console: Console, slots: int) -> None:
+        self._all_slots, self._keys, self._slots = slots, 0, 0
+        super().__init__(console, self._text())
+
+    def __exit__(self, *_error: object) -> None:
+        super().__exit__()
+        if not self._console.is_terminal and (self._slots or self._keys):
+            self._console.print(self._text())
+
+    def add(self, *, keys: int = 0, slots: int = 0, size: int | None = None) -> None:
+        del size
+        self._keys += keys
+        self._slots += slots
+        self._show(self._slots / max(self._all_slots, self._slots, 1), self._text())
+
+    def _text(self) -> str:
+        moved = f", moved {counted(self._keys, 'key')}" if self._keys else ""
+        return f"assigned {counted(self._slots, 'slot')}{moved}"
 
 
 class KeyProgress(_Display):

@@ -15,7 +15,7 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from starling.tools.lib.client.connection import Address, Arg, Client, ServerError, as_dict, checked, show
-from starling.tools.lib.console.units import first_few
+from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import in_database
 
@@ -63,13 +63,18 @@ class ConflictError(AdminError):
     """
 
     def __init__(self, conflicts: Sequence[Conflict], entry: Address) -> None:
-        shown = first_few(conflicts, _KEYS_SHOWN)
+        self._count = len(conflicts)
+        shown = self._shown = first_few(conflicts, _KEYS_SHOWN)
         super().__init__(
             f"these keys have two different copies, and neither is provably older: {shown}. Both "
             "copies were kept and their slots stay open; clients see the owner's copy. Read the importer's "
             f"after ASKING, then run `starling fix {show(entry)} --on-conflict keep-owner` or "
             "`--on-conflict keep-importer`"
         )
+
+    def describe_loss(self, choice: OnConflict) -> str:
+        loser = "importer" if choice is OnConflict.KEEP_OWNER else "owner"
+        return f"This would delete the {loser}'s copy of {counted(self._count, 'key')}: {self._shown}."
 
 
 def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, Any] | None:

@@ -12,7 +12,7 @@ until a round finds nothing to do. Atomic migrations need no repair, and are lef
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from functools import cache
 from itertools import combinations, islice
 
@@ -46,7 +46,7 @@ def fix(
     progress: MoveProgress,
     report: Report,
     *,
-    with_unreachable_primaries: bool = False,
+    may_give_up: Set[str] = frozenset(),
     on_conflict: OnConflict = OnConflict.KEEP_BOTH,
 ) -> None:
     """Finishes or cancels every interrupted slot migration and assigns every unowned slot, tolerating
@@ -55,12 +55,13 @@ def fix(
     Raises ConflictError, after repairing all other slots, if a key has different values on two nodes. Raises
     AdminError if another `starling` process is moving slots, or if a slot owner is unreachable.
 
-    `with_unreachable_primaries` gives up the shards that are lost at the start. The operator has not agreed
-    to lose one that fails later.
+    `may_give_up` has the ids of the nodes that the operator has agreed to lose. A shard that has returned
+    since keeps its slots.
     """
     with exclusive_operation(cluster, "repair"):
         cluster.reload()
-        given_up = lost_shards.find_lost(cluster, report) if with_unreachable_primaries else set()
+        lost = lost_shards.find_lost(cluster, report) if may_give_up else set()
+        given_up = lost.intersection(may_give_up)
         if reason := lost_shards.owner_down(cluster, cluster.absent.values(), given_up):
             raise AdminError(reason)
         if given_up:

@@ -6,11 +6,14 @@ deletes its keys, even a replica that was about to take over.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from starling.tools.lib.client.connection import ServerError, UnreachableError, info, key_count, show
+from starling.tools.lib.console.units import counted
 from starling.tools.lib.nodes.migrations import cluster_migrations
+from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 Report = Callable[[str], None]
@@ -32,6 +35,28 @@ def find_lost(cluster: Cluster, report: Report) -> set[str]:
             report(f"{member.title} is running and may have keys, so its shard is not given up")
             lost -= {primary_id, member.id}
     return lost
+
+
+def describe_loss(cluster: Cluster, given_up: set[str]) -> list[str]:
+    """Returns a line for each of these nodes that may have the only copy of some keys."""
+    down = {each.id: each for each in unreachable(cluster)} | cluster.absent
+    slots: dict[str, set[int]] = defaultdict(set)
+    for member in (*unreachable(cluster), *cluster.absent.values()):
+        slots[member.id] |= member.slots
+    for owner in cluster.primaries:
+        for slot, target_id in owner.migrating.items():
+            slots[target_id].add(slot)
+    for each in cluster_migrations(cluster):
+        if each.state in _HAND_OVER_STATES:
+            slots[each.source_id] |= each.slots
+            slots[each.target_id] |= each.slots
+    return [
+        f"{down[node_id].title} does not answer, and may only be paused or cut off. All its keys in "
+        f"{counted(len(slots[node_id]), 'slot')} {show_ranges(slots[node_id])} would be lost. "
+        "Their number is unknown."
+        for node_id in sorted(given_up)
+        if slots[node_id]
+    ]
 
 
 def _may_have_data(cluster: Cluster, member: Member) -> bool:

@@ -28,13 +28,18 @@ def solve(starling, cluster, kind, text):
     for remedy in remedies:
         assert remedy["may_lose"]
         assert all(part in shown.out for part in (problem["text"], *remedy.values()))
-        done = starling(cluster, remedy["command"].removeprefix("starling "))
+        done = starling(cluster, with_yes(remedy["command"].removeprefix("starling ")))
         assert done.code == 0 or "All 16384 slots covered" in done.out, done
     cluster.until(lambda: all(core_of(host).is_ok for host in cluster.alive()), 30_000)
     # With write acks, a shard whose other nodes are gone needs a new replica next.
     left = {each["kind"] for each in status_of(starling, cluster)["problems"]}
     assert left <= ({"too-few-replicas"} if cluster.write_acks else set())
     return [each["command"] for each in remedies]
+
+
+def with_yes(line):
+    """Answers the question of an advised command, as the operator would on a terminal."""
+    return f"{line} --yes" if line.split()[0] in ("failover", "fix", "del-node") else line
 
 
 def takeover(*hosts):

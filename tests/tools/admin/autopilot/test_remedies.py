@@ -13,7 +13,7 @@ from tests.cluster.node.lifecycle.sickness import (
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.tools.admin.autopilot.addresses import at
-from tests.tools.admin.autopilot.problems import status_of
+from tests.tools.admin.autopilot.problems import status_of, with_yes
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ def follow(starling, cluster, advice):
     if program == "redis-cli":
         cluster.send(args[1], *args[4:])
     else:
-        done = starling(cluster, " ".join(args))
+        done = starling(cluster, with_yes(" ".join(args)))
         assert done.code == 0, done
     cluster.run(1500)
 

@@ -176,7 +176,7 @@ def test_fix_forgets_a_target_that_was_lost_in_the_hand_over_only_if_forced(fake
     main(["fix", f"{HOST}:1"])
     assert "If its whole shard is lost" in capsys.readouterr().out
     assert not fake.sent("CLUSTER FORGET")
-    main(["fix", f"{HOST}:1", "--with-unreachable-primaries"])
+    main(["fix", f"{HOST}:1", "--with-unreachable-primaries", "--yes"])
     assert sorted(fake.sent("CLUSTER FORGET")) == [1, 2, 4, 5]
 
 

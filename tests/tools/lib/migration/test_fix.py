@@ -178,7 +178,7 @@ def test_a_slot_stays_open_while_its_target_is_down():
     with pytest.raises(AdminError, match="can't be reached and may have some of its keys"):
         fixed(fake)
     assert not fake.sent("CLUSTER SETSLOT")
-    fix(fake.cluster(1), CountingProgress(), print, with_unreachable_primaries=True)
+    force(fake)
     assert not fake.nodes[1].migrating
 
 
@@ -269,12 +269,12 @@ def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(fake, f
     with pytest.raises(AdminError, match="owns slots and can't be reached: wait for its replica"):
         fix(fake.cluster(1), CountingProgress(), messages.append)
     assert not fake.sent("CLUSTER SETSLOT")
-    fix(fake.cluster(1), CountingProgress(), messages.append, with_unreachable_primaries=True)
+    force(fake)
     assert owned <= fake.nodes[1].slots | fake.nodes[3].slots
 
 
 def force(fake):
-    fix(fake.cluster(1), CountingProgress(), print, with_unreachable_primaries=True)
+    fix(fake.cluster(1), CountingProgress(), print, may_give_up={node.id for node in fake.nodes.values()})
 
 
 def test_a_primary_that_dies_during_a_forced_repair_keeps_its_slots(fake, no_retries):

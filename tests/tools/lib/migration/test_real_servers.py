@@ -104,7 +104,11 @@ def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, starling, 
     assert "}set" not in error
     assert source.call("LRANGE", tag, 0, -1) == [b"four"]
     assert target.call_all([("ASKING",), ("LRANGE", tag, 0, -1)])[1] == [b"one", b"two"]
-    starling("fix", show(source.address), "--on-conflict", choice)
+    asked = starling("fix", show(source.address), "--on-conflict", choice, code=1).err
+    assert f"copy of 1 key: '{tag}' (slot {slot}" in asked
+    assert source.call("LRANGE", tag, 0, -1) == [b"four"]
+    assert target.call_all([("ASKING",), ("LRANGE", tag, 0, -1)])[1] == [b"one", b"two"]
+    starling("fix", show(source.address), "--on-conflict", choice, "--yes")
     assert cluster.primary_of(tag).admin.call("LRANGE", tag, 0, -1) == kept
 
 

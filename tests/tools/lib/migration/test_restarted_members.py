@@ -71,7 +71,7 @@ def test_fix_ends_the_hand_over_of_a_restarted_source_whose_target_is_lost(starl
     restart_in_hand_over(moving)
     moving.target.crash()
     moving.until(lambda: core_of(moving.third).peers[id_of(moving.target)].failed)
-    fixed = starling(moving.cluster, f"fix {address(moving.third)} --with-unreachable-primaries")
+    fixed = starling(moving.cluster, f"fix {address(moving.third)} --with-unreachable-primaries --yes")
     assert "was lost during a hand-over" in fixed.out
     moving.end()
     moving.settle()
@@ -112,12 +112,13 @@ def test_a_primary_without_slots_does_not_wait_for_a_replica_that_was_removed(st
 def test_a_primary_with_slots_waits_until_del_node_is_repeated(starling, moving):
     primary, replica = moving.source, moving.source_replica
     crash_all([primary, replica])
-    removed = starling(moving.cluster, f"del-node {address(moving.third)} {id_of(replica)}", code=0)
+    removed = starling(moving.cluster, f"del-node {address(moving.third)} {id_of(replica)} --yes", code=0)
     again = f"del-node {address(primary)} {id_of(replica)}"
     assert f"`starling {again}`" in removed.out
     primary.start()
     moving.until(lambda: logged(primary, "Not serving until in-sync replica"))
-    starling(moving.cluster, again, code=0)
+    assert "has restarted and does not serve yet" in starling(moving.cluster, again, code=1).err
+    starling(moving.cluster, f"{again} --yes", code=0)
     moving.until(lambda: core_of(primary).is_ok)
     assert not knowing(moving, replica)
 
