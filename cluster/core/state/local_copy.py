@@ -208,3 +208,8 @@ class LocalCopy:
 
     def keep_in_sync(self, ids: tuple[str, ...]) -> None:
         self.last_in_sync = ids
+
+    def forget_in_sync(self) -> None:
+        if self.last_in_sync:
+            self.last_in_sync = ()
+            self._outbox.save(durable=True)

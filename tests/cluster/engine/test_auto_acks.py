@@ -22,7 +22,7 @@ from tests.cluster.node.simulated import (
 )
 
 pytestmark = pytest.mark.slow
-DEFAULTS = {"real_defaults": True, "cluster_write_acks": "auto", "appendonly": "yes", "appendfsync": "always"}
+DEFAULTS = {"real_defaults": True}
 
 
 def formed(shards=3, replicas=1, **settings):
@@ -161,6 +161,21 @@ def test_a_primary_that_was_alone_does_not_wait_for_its_replica_after_a_restart(
     shard.restart(shard.primary)
     shard.until(lambda: not is_down(shard.primary.call("LLEN", KEY)), 2 * TIMEOUT_MS)
     shard.write()
+    shard.assert_nothing_lost()
+
+
+def test_a_primary_that_only_proposed_to_be_alone_still_waits_for_its_replica():
+    shard = formed()
+    shard.isolate(shard.primary)
+    shard.replica.crash()
+    Connection(shard, shard.primary).send("RPUSH", KEY, "unacknowledged")
+    shard.until(lambda: shard.primary.node.core.proposed_in_sync == (shard.primary.node_id,), TIMEOUT_MS)
+    shard.run(200)
+    shard.restart(shard.primary, files={})
+    shard.network.heal()
+    shard.run(4 * TIMEOUT_MS)
+    assert is_down(shard.primary.call("RPUSH", KEY, "too early"))
+    shard.replica.start()
     shard.assert_nothing_lost()
 
 

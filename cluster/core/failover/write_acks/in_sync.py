@@ -107,9 +107,7 @@ class InSyncSets:
             # A replica may have won an election before our re-election. Voters may go by its record until
             # they have our next one, so nothing counts as agreed.
             self.agreed = None
-        if self._will_ack_alone(members):
-            self._local_copy.keep_in_sync(())
-        elif self.agreed is None:
+        if self.agreed is None:
             self._local_copy.keep_in_sync(tuple(sorted(self.holders())))
         known = self._votes.records.get(me.node_id)
         version, fence = (known.version, known.vote_fence) if known is not None else (0, 0)
@@ -121,9 +119,6 @@ class InSyncSets:
         self._records.store(self._record)
         self._send()
         self._count()
-
-    def _will_ack_alone(self, members: tuple[str, ...]) -> bool:
-        return self._env.settings.acks_alone and members == (self._me.node_id,)
 
     def _wants_replica_lease(self, members: tuple[str, ...]) -> bool:
         # Our successor waits only for our own lease, so our predecessor's must be over.
@@ -192,6 +187,8 @@ class InSyncSets:
             return
         self._agreed_replica_lease, self._old_leases_ended = self._record.has_replica_lease, True
         self._lease.follow(self._record, is_agreed=True)
+        if self._env.settings.acks_alone and self.proposed == (self._me.node_id,):
+            self._local_copy.forget_in_sync()  # No earlier, since the voters could still elect them.
         if self.agreed != self.proposed:
             self.agreed = self.proposed
             if self.agreed != (self._me.node_id,):
@@ -220,8 +217,6 @@ class InSyncSets:
         """Returns whether to propose the same replicas again, for a new epoch or for the other read lease."""
         if record.config_epoch != self._me.config_epoch:
             return True
-        if self._local_copy.last_in_sync and self._will_ack_alone(record.members):
-            return True  # The directive has changed to `auto`, so those replicas will lack writes.
         return (
             not self.is_proposing() and self._wants_replica_lease(record.members) != record.has_replica_lease
         )
@@ -280,8 +275,8 @@ class InSyncSets:
         if record is None or not record.members:
             return set()
         me = self._me.node_id
-        # Except with `auto`, no write is acknowledged while the record names only this node, so the previous
-        # set has them all.
+        # While the record names only this node, the previous set has every write, unless `auto` has begun to
+        # acknowledge them alone.
         return {record.primary_id, *record.members} - {me} or {*self._local_copy.last_in_sync} - {me}
 
     def is_only_copy(self) -> bool:
