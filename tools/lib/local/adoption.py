@@ -27,6 +27,8 @@ def adopt(node_dir: NodeDir, pid: int, client: Client) -> None:
     defaults = {name: option.show(option.default) for name, option in DIRECTIVES.items()}
     if has_async_defaults(info(client, "server")):  # Saving its defaults would keep them after the upgrade.
         defaults |= CACHE_SETTINGS
+    if not values.get("save"):
+        defaults["appendonly"] = ""  # Without its line, the files in the folder would decide.
     node_dir.add_config(
         *(
             f"{name} {quote(values[name])}"
