@@ -137,7 +137,7 @@ def test_restart_waits_for_a_slow_load_and_keeps_data_when_the_aof_is_switched(
     monkeypatch.setattr(waiting, "_REPORT_EVERY_S", 0.1)
     folder, port = tmp_path / "c", free_port(6)
     up, down = ("up", "--detach", "--dir", folder), ("down", "--dir", folder)
-    run(*up, "--port", port, *QUICK)
+    run(*up, "--port", port, "--option", "appendonly=no", *QUICK)
     call(port, "MSET", *(arg for number in range(60) for arg in (f"{{{KEY}}}{number}", number)))
     run(*down)
     printed = run(*up, "--option", "key-load-delay=15000", "--option", "appendonly=yes", "--option", "save=")
@@ -148,6 +148,27 @@ def test_restart_waits_for_a_slow_load_and_keeps_data_when_the_aof_is_switched(
     run(*up, "--option", "key-load-delay=0", "--option", "appendonly=no")
     assert call(port, "DBSIZE") == 61
     assert call(port, "CONFIG", "GET", "appendonly")[1] == b"no"
+
+
+def test_with_the_defaults_a_write_survives_the_kill_of_any_nodes(tmp_path: Path, run: Run) -> None:
+    folder, port = tmp_path / "c", free_port(6)
+    up = ("up", "--detach", "--dir", folder)
+
+    def count_at(port: int) -> int:
+        with suppress(AdminError):
+            return call(port, "LLEN", KEY)
+        return 0
+
+    run(*up, "--port", port)
+    # `up` returns only when writes are accepted, and a replica can take over.
+    assert call(port, "RPUSH", KEY, "first") == 1
+    kill(NodeDir(folder / str(port), port))
+    until("the failover", lambda: count_at(port + 3) == 1)
+    assert call(port + 3, "RPUSH", KEY, "on the only copy") == 2
+    for node_dir in running_nodes(folder):
+        kill(node_dir)
+    run(*up)
+    assert call(port + 3, "RPUSH", KEY, "after the restart") == 3
 
 
 def test_the_previous_setting_decides_if_the_files_do_not_show_which_is_newer(

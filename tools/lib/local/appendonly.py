@@ -28,7 +28,9 @@ def value_at_start(wanted: str, previous: str, rdb: Path, aof_folder: Path) -> s
     if not wanted or not aof_ns or (rdb_ns and _describes_aof(rdb)):
         return wanted
     newer = "yes" if aof_ns >= rdb_ns else "no"
-    return newer if previous in ("", newer) and wanted in ("yes", "no") else wanted
+    # Without a snapshot, a node that ran with the default finds its AOF by itself.
+    was_in_use = previous == newer or (not previous and rdb_ns > 0)
+    return newer if was_in_use and wanted in ("yes", "no") else wanted
 
 
 def _describes_aof(rdb: Path) -> bool:
