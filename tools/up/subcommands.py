@@ -102,6 +102,13 @@ Cache = Annotated[
         "cluster-write-acks 0, appendonly no and appendfsync everysec, which the cluster keeps.",
     ),
 ]
+Options = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME=VALUE",
+        help="Set a directive on every node, overriding its redis.conf. May be repeated.",
+    ),
+]
 
 
 @app.command()
@@ -129,13 +136,7 @@ def up(
     tls: Tls = False,
     secret: Secret = False,
     cache: Cache = False,
-    option: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="NAME=VALUE",
-            help="Set a directive on every node, overriding its redis.conf. May be repeated.",
-        ),
-    ] = None,
+    option: Options = None,
     user: USER = None,
     password: PASSWORD = None,
 ) -> None:
