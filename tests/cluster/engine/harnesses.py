@@ -16,7 +16,8 @@ class FakeCore:
     """
 
     def __init__(self) -> None:
-        self.slot_map = self.local_copy = self
+        self.slot_map = self.local_copy = self.settings = self
+        self.write_acks = 0
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
         self.reading = bytearray(16384)
         self.migrating: dict[int, str] = {}

@@ -109,7 +109,7 @@ def test_systemd_gets_the_messages_that_redis_sends(
     oracle.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
     seen = []
     for program in ([real_server()], NODE):
-        primary = ("--replicaof", "127.0.0.1", str(oracle.port))
+        primary = ("--replicaof", "127.0.0.1", str(oracle.port), "--appendonly", "no")
         process, client = run(
             "--supervised", "auto", "--daemonize", "yes", *primary, program=program, NOTIFY_SOCKET=inbox.path
         )
