@@ -53,7 +53,9 @@ def test_every_directive_of_a_peer_is_known_and_takes_its_default(
     theirs, ours = config_of(peers[peer]), ServerOptions().get(BY_NAME)
     assert not theirs.keys() - ours.keys()
     unequal = {name for name in theirs if ours[name] != theirs[name]} - GIVEN_TO_THE_PEER
-    assert unequal == {"repl-diskless-sync-delay", "appendonly", "appendfsync"} | OTHER_DEFAULTS.get(peer, set())
+    assert unequal == {"repl-diskless-sync-delay", "appendonly", "appendfsync"} | OTHER_DEFAULTS.get(
+        peer, set()
+    )
 
 
 def test_no_directive_is_made_up(peers: dict[str, Oracle]) -> None:
