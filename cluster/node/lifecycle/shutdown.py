@@ -206,7 +206,7 @@ class Shutdown:
         try:
             self._log_lag()
             node.persistence.rdb.stop()
-            failure = node.persistence.aof_rewriter.stop(force=self._force) or self._save_data()
+            failure = self._finish_files()
         except Exception as error:
             # Writes are paused by now: the node must either exit or resume.
             node.world.report_error("shutdown", error)
@@ -218,6 +218,15 @@ class Shutdown:
         node.close_data_files(has_snapshot=self._wants_save)
         node.stop(0, drain_ms)
         return None
+
+    def _finish_files(self) -> str | None:
+        rewriter = self._node.persistence.aof_rewriter
+        is_replica = self._node.replication.primary is not None
+        # Each full sync begins a new AOF. A replica that refused to exit meanwhile would ignore its SIGTERM,
+        # although a snapshot keeps its data just as well.
+        if is_replica and rewriter.blocks_shutdown and (self._wants_save or self._save is False):
+            return self._save_data() or rewriter.stop(force=True)
+        return rewriter.stop(force=self._force) or self._save_data()
 
     def _log_lag(self) -> None:
         lagging = self._lagging()

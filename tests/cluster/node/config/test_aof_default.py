@@ -6,10 +6,10 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.persistence.aof import ON
+from starling.cluster.node.persistence.aof import ON, WAITING
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import Sharing
-from tests.cluster.node.simulated import synced_pair
+from tests.cluster.node.simulated import Cluster, synced_pair
 from tests.cluster.node.single import SingleNode
 from tests.support.server_process import REDIS_7_0, STARLING
 
@@ -198,3 +198,26 @@ def test_writes_go_on_while_config_set_creates_the_aof_and_are_durable_afterward
         host.disk.cut_power(random.Random(1))
         host.start()
     cluster.until(lambda: primary.call("GET", "k") == b"%d" % count, 30_000)
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+@pytest.mark.parametrize("how", [(), ("NOSAVE",)])
+def test_a_replica_shuts_down_while_it_writes_its_aof_after_a_full_sync(how, is_cluster):
+    cluster = Cluster(1, 2, real_defaults=True, cluster_enabled="yes" if is_cluster else "no")
+    primary, replica = cluster.hosts
+    replica.disk.rewrite_ms = 60_000
+    if is_cluster:
+        cluster.form(1)
+    cluster.until(lambda: primary.call("SET", "k", "v") == b"OK", 10_000)
+    if not is_cluster:
+        replica.call_ok("REPLICAOF", primary.host, str(primary.port))
+    cluster.until(lambda: replica.node.server.databases[0].stored_count(), 10_000)
+    assert replica.node.persistence.aof.state == WAITING
+    cluster.send(replica.host, "SHUTDOWN", *how)
+    cluster.until(lambda: replica.node.is_stopped, 5000)
+    cluster.run(1000)
+    replica.crash()
+    primary.crash()
+    replica.start()
+    cluster.run(1000)
+    assert replica.node.server.databases[0].stored_count() == 1
