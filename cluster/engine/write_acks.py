@@ -2,8 +2,8 @@
 it.
 
 The primaries that vote in failovers must agree on that set of replicas, the in-sync set (see
-docs/internals/write-acks.md). This module decides which replicas to propose for it, and when replies may be
-sent:
+docs/internals/write-acks.md). These rules decide which replicas to propose for it (in_sync_choice.py), and
+when replies may be sent:
 
 - A write is answered once every replica that is in the in-sync set, or proposed for it, has acknowledged the
   write's offset, and the set has the configured size. While the set is too small, writes are rejected before
@@ -48,9 +48,9 @@ from collections.abc import Callable
 
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
-from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.engine.ack_requirement import AckRequirement
+from starling.cluster.engine.in_sync_choice import InSyncChoice
 from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
 from starling.cluster.replication.primary import Replica
@@ -589,87 +589,25 @@ class WriteAcks:
         answered = self._written if agreed is None else self.confirmed
         # A replica's periodic ack can cross our PING every time.
         answered = min(answered, self._replication.data_offset)
-        leaving = self._progress.leaving
-        ready = {each for each in self._online() - leaving if self._progress.has_acked(each, answered)}
-        members = ({*(agreed or ())} | ready) - {core.me.node_id, core.autopilot.leaving_replica}
-        required = core.settings.required_replicas
-        if core.settings.acks_alone:
-            members = (members & self._online()) - self._progress.late - leaving
-            if agreed is None and self._expects_others(members, now_ms):
-                return
-        elif len(members - self._progress.late) >= required:
-            members -= self._progress.late
-            # Without writes, a dead replica is never late. It must not become the only electable one.
-            if (
-                sum(self._progress.has_acked(each, self._left_offset) for each in members - leaving)
-                >= required
-            ):
-                members -= leaving
-        elif agreed is not None:
-            members -= {each for each in self._progress.stalled if self._must_leave(each, now_ms)}
-        elif not self._should_stop_waiting(now_ms):
-            return
-        elif predecessor := self._absent_predecessor():
-            self._progress.assume(predecessor, self._start_offset)
-            members.add(predecessor)
-        chosen = tuple(sorted(members)) or (core.me.node_id,)
-        if chosen != agreed:
+        slot_state_offset = self._server.slot_state.write_offset
+        is_unchanged = max(self._client_offset, slot_state_offset) == self._start_offset
+        read_offset, read_deadline_ms = self._held_read
+        chosen = InSyncChoice(
+            core=core,
+            progress=self._progress,
+            online=self._online(),
+            agreed=agreed,
+            answered=answered,
+            left_offset=self._left_offset,
+            inherited_offset=self._start_offset if is_unchanged else None,
+            waited_ms=now_ms - self._started_ms,
+            timeout_ms=self._timeout_ms,
+            has_successors=not self._has_no_successor(),
+            is_read_waiting=read_offset > self.confirmed and now_ms < read_deadline_ms,
+            is_slot_state_waiting=slot_state_offset > self.confirmed,
+        ).members()
+        if chosen is not None and chosen != agreed:
             core.execute(now_ms, ProposeInSync(chosen, self._replication.id))
-
-    def _expects_others(self, ready: set[str], now_ms: int) -> bool:
-        """Returns whether a new primary with `auto` should give its shard's live members time to connect."""
-        core = self._core
-        assert core is not None
-        return now_ms - self._started_ms <= self._timeout_ms and any(
-            core.members.same_shard(each, core.me) and not (each.failing or each.node_id in ready)
-            for each in core.members.others
-        )
-
-    def _absent_predecessor(self) -> str:
-        """Returns the primary that this node has replaced, if it has all our data and has not connected."""
-        predecessor = self._core.electable_predecessor if self._core is not None else ""
-        is_unchanged = max(self._client_offset, self._server.slot_state.write_offset) == self._start_offset
-        return predecessor if is_unchanged and not self._progress.has_acked(predecessor) else ""
 
     def _online(self) -> set[str]:
         return {replica.node_id for replica in self._server.primary_side.replicas if replica.node_id}
-
-    def _should_stop_waiting(self, now_ms: int) -> bool:
-        """Returns whether a new primary should stop waiting for its replicas to sync.
-
-        A new primary first waits for as many synced replicas as `cluster-write-acks` requires. It gives up
-        once the node timeout has passed or all its replicas have failed. It then proposes to the other
-        primaries that a smaller set of replicas must acknowledge each write.
-        """
-        core = self._core
-        assert core is not None
-        # The replicas learn of our promotion only after its fsync.
-        if now_ms - self._started_ms > core.settings.node_timeout_ms + core.outbox.disk_allowance_ms:
-            return True
-        # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
-        shard_id = core.members.shard_id(core.me)
-        return all(
-            each.failed
-            for each in core.members.others
-            if each.is_replica and core.members.shard_id(each) == shard_id
-        )
-
-    def _must_leave(self, node_id: str, now_ms: int) -> bool:
-        """Returns whether a stalled replica should leave the in-sync set although too few would remain.
-
-        The shard then needs an operator if this primary dies too. That is the lesser harm if something waits
-        for a replica that is gone, or if a hand-over of slots has waited for it until `repl-timeout`.
-        """
-        core = self._core
-        assert core is not None
-        peer = core.members.get(node_id)
-        if peer is None or self._has_no_successor():
-            return True
-        is_slot_state_waiting = self._server.slot_state.write_offset > self.confirmed
-        is_handing_over = any(each.phase in HANDED_OVER for each in core.slot_map.own_migrations.values())
-        if is_slot_state_waiting and is_handing_over and node_id not in self._online():
-            return True
-        has_exited = node_id in self._progress.disconnected and peer.failing
-        is_gone = has_exited or peer.primary_id != core.me.node_id
-        offset, deadline_ms = self._held_read
-        return is_gone and (is_slot_state_waiting or (offset > self.confirmed and now_ms < deadline_ms))

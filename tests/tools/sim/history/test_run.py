@@ -16,7 +16,7 @@ from starling.cluster.core.failover.handover.restart import Restart
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.core.state.promises import Promises
-from starling.cluster.node.server import ServerNode
+from starling.cluster.engine.in_sync_choice import InSyncChoice
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, DEFAULT, select
@@ -156,13 +156,7 @@ def test_the_reason_names_each_failure():
 
 
 def drop_stalled_replicas(monkeypatch):
-    start = ServerNode.start
-
-    def start_patched(node):
-        node.write_acks._must_leave = lambda *_: True  # The compiled class cannot be patched.
-        start(node)
-
-    monkeypatch.setattr(ServerNode, "start", start_patched)
+    monkeypatch.setattr(InSyncChoice, "_must_leave", lambda *_: True)
 
 
 def let_in_sync_replicas_age_out(monkeypatch):
