@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from starling.cluster.core.membership.addresses import is_loopback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 
@@ -10,10 +11,10 @@ def has_lost_its_disk(env: parts.Environment, members: parts.Members, peer: Peer
     """Returns whether a new node runs in place of this dead one, and has answered since `since_ms`. Waiting
     for the dead node cannot bring any write back.
 
-    An IP address may just have passed to another machine, so without a hostname the dead node gets
-    cluster-replace-after-ms to return.
+    An IP address other than loopback may just have passed to another machine, so without a hostname the dead
+    node gets cluster-replace-after-ms to return.
     """
-    delay_ms = 0 if peer.hostname else env.settings.replace_after_ms
+    delay_ms = 0 if peer.hostname or is_loopback(peer.host) else env.settings.replace_after_ms
     if not peer.failed or env.now_ms - peer.failed_since_ms < delay_ms:
         return False
     # A hostname that several live nodes announce says nothing about their disks.
