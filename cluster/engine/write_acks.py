@@ -390,7 +390,9 @@ class WriteAcks:
         self._timeout_ms = self._patience_ms = min(options.cluster_write_acks_timeout_ms, _FOREVER_MS)
         if core is not None and core.settings.acks_alone:
             # By then a late replica has left the set, or this node knows that it is cut off from the voters.
-            self._patience_ms += min(max(core.settings.node_timeout_ms, self._timeout_ms), _FOREVER_MS)
+            # A new cluster's first record takes four rounds of saves, because it needs a list of voters.
+            agreeing_ms = core.settings.node_timeout_ms + 4 * core.outbox.disk_allowance_ms
+            self._patience_ms += min(max(agreeing_ms, self._timeout_ms), _FOREVER_MS)
         was_on = self.is_on
         self.is_on = core is not None and core.settings.write_acks != 0
         if self.is_on != was_on:

@@ -18,6 +18,7 @@ from tests.cluster.node.simulated import (
     is_error,
     owns_slots,
     power_off,
+    set_fault,
     start_all,
 )
 
@@ -65,6 +66,16 @@ def test_a_primary_without_replicas_answers_at_once_and_keeps_its_writes(shards)
     start_all(cluster.hosts)
     cluster.until(lambda: primary.call("LLEN", KEY) == 11, 5000)
     assert primary.call("RPUSH", KEY, "c") == 12
+
+
+def test_the_first_write_waits_for_the_voters_of_a_new_cluster_with_slow_disks():
+    cluster = Cluster(1, 5, cluster_node_timeout="1000", **DEFAULTS)
+    set_fault(cluster.hosts, "slow", 300)
+    cluster.form(5)
+    client = Connection(cluster, cluster.hosts[0])
+    client.send("RPUSH", KEY, "a")
+    cluster.until(lambda: client.replies, 60_000)
+    assert client.replies == [1]
 
 
 @pytest.mark.parametrize("shards", [1, 2, 3])
