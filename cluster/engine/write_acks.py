@@ -503,7 +503,7 @@ class WriteAcks:
         """
         core, progress, online = self._core, self._progress, self._online()
         assert core is not None
-        stalled_ms = max(self._timeout_ms, core.settings.node_timeout_ms)
+        stalled_ms = max(self._patience_ms, core.settings.node_timeout_ms)
         late_ms = self._timeout_ms if core.settings.acks_alone else self._timeout_ms // 4
         progress.update(members | online, self._written, now_ms, late_ms, stalled_ms)
         if not core.settings.acks_alone:

@@ -98,6 +98,17 @@ def test_a_silent_replica_causes_a_pause_of_a_second_and_no_error(fast):
     assert shard.primary.call("LLEN", KEY) == len(shard.written)
 
 
+def test_no_write_fails_while_a_silent_replica_leaves_although_the_node_timeout_is_short():
+    shard = formed(cluster_node_timeout="500")
+    shard.replica.world.pause()
+    client = Connection(shard, shard.primary)
+    for _ in range(1500):
+        client.send("INCR", f"{KEY}:counter")
+        shard.run(1)
+    shard.run(50)
+    assert client.replies == [*range(1, 1501)]
+
+
 def test_a_write_waits_for_a_replica_that_stalls_briefly():
     shard = formed()
     shard.replica.world.pause()
