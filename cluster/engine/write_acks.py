@@ -160,10 +160,10 @@ class WriteAcks:
                 core.me.node_id,
             )
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
-            self._is_replica, self._lease_ends_ms = (
-                core.me.is_replica,
-                min(core.read_lease_ends_ms(), _FOREVER_MS),
-            )
+            self._is_replica = core.me.is_replica
+            # Whoever allows reads on a primary that is cut off has accepted stale ones.
+            needs_lease = not (core.settings.acks_alone and core.settings.allow_reads_when_down)
+            self._lease_ends_ms = min(core.read_lease_ends_ms(), _FOREVER_MS) if needs_lease else _FOREVER_MS
 
     # Held replies
 

@@ -150,6 +150,14 @@ def test_a_partitioned_primary_acknowledges_nothing():
     shard.assert_nothing_lost()
 
 
+def test_a_partitioned_primary_serves_reads_if_they_are_allowed():
+    shard = formed(cluster_allow_reads_when_down="yes")
+    shard.isolate(shard.primary)
+    shard.run(3 * TIMEOUT_MS)
+    assert shard.primary.call("LRANGE", KEY, "0", "-1") == shard.written
+    assert is_down(shard.primary.call("RPUSH", KEY, "refused"))
+
+
 def test_the_successor_of_a_crashed_primary_writes_alone_within_a_second_and_a_half():
     shard = formed(cluster_fast_failover="yes")
     shard.run(2 * TIMEOUT_MS)
