@@ -53,6 +53,7 @@ class RestoreOptions:
 
     replace: bool = False
     skip_unsupported: bool = False
+    skip_existing: bool = False
     with_settings: bool = False
     keep_passwords: bool = False
     timeout_s: float = 600.0
@@ -226,12 +227,16 @@ class Restore:
         if not survey.superseded:
             self._target.require_memory(layout, survey.slot_bytes)
         conflicts = functions.conflicts(self._target.primaries(layout), self._survey.libraries)
-        if conflicts and not self._options.replace:
+        if conflicts and self._options.skip_existing:
+            say(f"The target keeps its version of these libraries: {first_few(conflicts, _NAMES_SHOWN)}.")
+            for name in conflicts:
+                del survey.libraries[name]
+        elif conflicts and not self._options.replace:
             raise AdminError(
                 f"the target has a different function library named '{conflicts[0]}'. "
                 "Pass --replace to overwrite it"
             )
-        if conflicts:
+        elif conflicts:
             say(f"This would replace these function libraries: {first_few(conflicts, _NAMES_SHOWN)}.")
 
     def _check_indexes(self) -> indexes.Requests:
@@ -271,12 +276,14 @@ class Restore:
                 self._announce_matches(found)
             elif equal and not different.count:
                 say(f"The target already has {counted(equal, 'key')} of the files.")
-            if different.count and not replace:
+            if different.count and self._options.skip_existing:
+                say(f"The target keeps its version of {counted(different.count, 'key')}: {different}.")
+            elif different.count and not replace:
                 raise AdminError(
                     f"the target already has {counted(different.count, 'key')} with other contents: "
-                    f"{different}. Pass --replace to overwrite existing keys"
+                    f"{different}. Pass --replace to overwrite existing keys, or --skip-existing to keep them"
                 )
-            if different.count:
+            elif different.count:
                 say(f"This would replace {counted(different.count, 'key')}: {different}.")
                 effect = f", replacing {counted(different.count, 'key')}"
             if found.growth:
@@ -346,7 +353,8 @@ class Restore:
             await_target(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
             after = await_target(partial(target.histories, with_spares=True))
-            kinds = (("missing", found.missing), ("different", found.different))
+            kinds = [("missing", found.missing)]
+            kinds += [] if self._options.skip_existing else [("different", found.different)]
             wrong = [f"{counted(keys.count, 'key')} {kind} ({keys})" for kind, keys in kinds if keys.count]
             wrong += [f"the function library '{name}' missing or different" for name in lacking]
             evicted = await_target(target.count_evictions) - evictions

@@ -50,6 +50,10 @@ Database = Annotated[
     int | None,
     typer.Option(min=0, help="Restore only this database of the files, into database 0."),
 ]
+SkipExisting = Annotated[
+    bool,
+    typer.Option("--skip-existing", help="Leave keys and function libraries that already exist as they are."),
+]
 KeepPasswords = Annotated[
     bool,
     typer.Option(
@@ -68,6 +72,7 @@ def restore(
     replace: Annotated[
         bool, typer.Option("--replace", help="Overwrite keys and function libraries that already exist.")
     ] = False,
+    skip_existing: SkipExisting = False,
     database: Database = None,
     skip_unsupported: Annotated[
         bool,
@@ -91,6 +96,8 @@ def restore(
     """
     from starling.tools.restore.restore import Restore, RestoreOptions
 
+    if replace and skip_existing:
+        raise AdminError("--replace and --skip-existing are mutually exclusive")
     address, patterns, run = parse_address(where), [*map(os.fsencode, match or ())], None
     try:
         with (
@@ -99,7 +106,9 @@ def restore(
             closing(Nodes(address, access, say)) as nodes,
             _inputs(sources, _time_ms(at), database, patterns, with_settings=with_settings) as inputs,
         ):
-            options = RestoreOptions(replace, skip_unsupported, with_settings, keep_passwords, timeout)
+            options = RestoreOptions(
+                replace, skip_unsupported, skip_existing, with_settings, keep_passwords, timeout
+            )
             run = Restore(nodes, inputs, options)
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:

@@ -90,6 +90,10 @@ def test_every_kind_of_difference_is_a_conflict_and_nothing_is_written(source, s
     assert f"already has {len(changes)} keys with other contents" in output
     assert "Nothing was changed" in output
     assert_equal(contents(target.port), changed)
+    output = starling("restore", at(target.port), path, "--yes", "--skip-existing")
+    assert f"keeps its version of {len(changes)} keys" in output
+    assert target.call("DEL", "key:1") == 1
+    assert_equal(contents(target.port), changed)
     output = starling("restore", at(target.port), path, "--replace", code=1)
     assert f"This would replace {len(changes)} keys" in output
     starling("restore", at(target.port), path, "--yes", "--replace")
@@ -199,6 +203,9 @@ def test_function_libraries_conflict_with_the_target_and_between_files(server, s
     target.call_all([("FUNCTION", "FLUSH"), ("FUNCTION", "LOAD", other)])
     assert "different function library named 'greetings'" in starling(*args, code=1)
     assert target.call("DBSIZE") == 0
+    assert "mutually exclusive" in starling(*args, "--replace", "--skip-existing", code=1)
+    starling(*args, "--skip-existing")
+    assert target.call_all([("FCALL", "hello", 0), ("DBSIZE",)]) == [b"other", 1]
     starling(*args, "--replace")
     assert target.call("FCALL", "hello", 0) == b"hello"
 
