@@ -11,6 +11,7 @@ from starling.cluster.core.components import Components
 from starling.cluster.core.data.autopilot_io import AutopilotCommand
 from starling.cluster.core.data.migration_commands import MigrationCommand
 from starling.cluster.core.data.shared_io import SharedCommand
+from starling.cluster.core.effects import DataChosen
 from starling.cluster.core.failover.elections import missed_writes
 from starling.cluster.core.migration.atomic import admission
 from starling.cluster.core.peers import Peer
@@ -124,6 +125,8 @@ class CommandDispatch:
         voters = self._voters
         me = self._members.me
         revives = voters.include_replicas and bool(voters.ids) and not voters.can_reach_majority()
+        if self._members.my_primary() or self._to.restart.may_yield or (revives and me.owned):
+            self._outbox.emit(DataChosen())
         if revives and me.owned:
             self._to.config_epoch.take_next()
             self._to.announcer.claim()

@@ -76,6 +76,20 @@ class DataDiscarded:
 
 
 @value
+class DataChosen:
+    """An operator makes this node's data that of its shard, with CLUSTER FAILOVER TAKEOVER."""
+
+
+@value
+class DataOrphaned:
+    """This node leaves a shard that no longer serves, so its keys may be the last copy. That excludes those
+    in the bitmap `migrated`.
+    """
+
+    migrated: int
+
+
+@value
 class ServingChanged:
     """The role, slots or cluster state changed, so the server should retry its postponed requests."""
 
@@ -205,6 +219,8 @@ Effect: TypeAlias = (
     | RoleChanged
     | SlotsChanged
     | DataDiscarded
+    | DataChosen
+    | DataOrphaned
     | ServingChanged
     | IdentityChanged
     | DataDoubted

@@ -465,6 +465,7 @@ class ServerNode:
         if self.cluster is not None:
             self.cluster.stop(saves=exit_code == 0)
         self.persistence.loading.stop()
+        self.persistence.set_aside.stop()
         self.background.stop()
         self.defrag.stop()
         self._close_ports()

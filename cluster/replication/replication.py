@@ -29,6 +29,7 @@ from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Posi
 from starling.protocol.psync import CommandStream
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.reused_lists import drop_all
+from starling.protocol.takeover import marked
 
 NO_ID = "0" * 40
 _GETACK = encode_command([b"REPLCONF", b"GETACK", b"*"])
@@ -66,6 +67,7 @@ class Replication:
     data_generation     the number of times that a full sync has replaced all data
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
     has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
+    is_takeover         the coming promotion is by CLUSTER FAILOVER TAKEOVER
     is_enabling_aof     CONFIG SET has turned the AOF on, and its first rewrite has not ended
     """
 
@@ -77,7 +79,7 @@ class Replication:
         self.primary: tuple[str, int] | None = None
         self.offset = self.data_offset = self.written_offset = 0
         self.synced_offset = self.loaded_aof_offset = -1
-        self.offset_frozen = self.has_outdated_proof = self.is_enabling_aof = False
+        self.offset_frozen = self.has_outdated_proof = self.is_enabling_aof = self.is_takeover = False
         self.pinned: Position | None = None
         self.data_generation = self.unpropagated_changes = 0
         self.data, self.divergence, self.formats = DataStatus(), Divergence(), Formats(options)
@@ -295,12 +297,20 @@ class Replication:
         self.primary = self.pinned = None
         self.data.apply(DataEvent.SERVE)
         self._is_from_aof = False
-        self._continue_as(new_id(self._rng))
+        self._continue_as(marked(new_id(self._rng)) if self.is_takeover else new_id(self._rng))
+        self.is_takeover = False
         if self.divergence.error:
             # The other replicas have different data at the same offset, so they must not resume from it.
             self.earlier_ids = ()
             self.divergence.clear()
         self._must_select = True
+
+    def note_takeover(self) -> None:
+        """Marks the writes from here on as those of a takeover. A primary must then drop its replicas."""
+        if self.primary is None:
+            self.switch_id(marked(new_id(self._rng)))
+        else:
+            self.is_takeover = True
 
     def _continue_as(self, replication_id: str) -> None:
         self.earlier_ids = up_to(self.history().lineage[:ANCESTORS_MAX], self.offset)

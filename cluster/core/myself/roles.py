@@ -6,11 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused, Replicate
-from starling.cluster.core.effects import RoleChanged, ServingChanged
+from starling.cluster.core.effects import DataOrphaned, RoleChanged, ServingChanged
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.member_list import SharedView
+from starling.protocol.gossip import slotset
 
 
 @dataclass(eq=False, repr=False)
@@ -43,6 +44,7 @@ class Roles:
         self._local_copy.follow(primary.node_id, same_data=same_data, has_all_writes=has_all_writes)
         if not same_data and primary.node_id != me.primary_id:
             me.is_loading = True
+            self._report_orphaned_data()
         me.is_loading |= self._local_copy.is_comparing_data
         self._members.set_primary(me, primary.node_id)
         self._members.set_my_claims(0)
@@ -53,6 +55,13 @@ class Roles:
         self._outbox.save(durable=True)
         self._announcer.claim()
         self.emit_role()
+
+    def _report_orphaned_data(self) -> None:
+        """A primary that has itself become a replica has saved its own keys, or has a successor."""
+        primary, slot_map = self._members.my_primary() or self._me, self._slot_map
+        if not primary.is_replica and (primary.failed or not primary.owned):
+            marked = slotset.from_slots(slot_map.replicated_marks)
+            self._outbox.emit(DataOrphaned(slot_map.migration_slots | marked))
 
     def replicate_successor(self, successor: Peer, *, same_data: bool = True) -> None:
         """Becomes a replica of the node that has taken over this shard, or only its slots."""

@@ -81,7 +81,9 @@ class NodeCoreHost:
         self._write_acks, self._stuck_scripts = node.write_acks, node.stuck_scripts
         self._data_set, self._aof = node.persistence.data_set, node.persistence.aof
         self._archiver = node.persistence.archiver
-        self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
+        self._stray_keys = StrayKeys(
+            node.world, node.log, node.server, node.engine, node.persistence.set_aside
+        )
 
     def receive(self, source: Address, message: Message) -> None:
         """Passes a cluster bus message to the gossip and failover state machine, unless DEBUG
@@ -160,6 +162,10 @@ class NodeCoreHost:
                 self._data_doubted(effect.state)
             case effects.DataDiscarded():
                 self._data_set.discard()
+            case effects.DataChosen():
+                self._engine.when_idle(self._data_chosen)
+            case effects.DataOrphaned():
+                self._engine.when_idle(lambda: self._stray_keys.orphaned(effect.migrated))
             case effects.SetDataAside():
                 self._set_data_aside(effect.node_id)
             case _ if isinstance(effect, AutopilotEffect):
@@ -178,6 +184,11 @@ class NodeCoreHost:
         self._control.replicate_from(primary)
         if primary is None:
             self._stray_keys.promoted()
+
+    def _data_chosen(self) -> None:
+        self._server.replication.note_takeover()
+        if self._server.replication.primary is None:
+            self._control.replicas.drop_replicas()
 
     def _data_doubted(self, state: DataState) -> None:
         """Lets this primary compare its data with its replicas', as after a restart."""

@@ -14,6 +14,7 @@ from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbHost, RdbPersistence
 from starling.cluster.node.persistence.set_aside import DataArchiver
+from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapshots
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -41,6 +42,7 @@ class Persistence:
             world, log, server, engine, self.rdb, self.aof, self.aof_rewriter, self.loading
         )
         self.archiver = DataArchiver(world, log, server, engine, self.rdb, self.aof, self.aof_rewriter)
+        self.set_aside = SetAsideSnapshots(world, log, server, self.rdb)
 
     def reset_statistics(self) -> None:
         self.aof.delayed_syncs = self.rdb.saves = self.aof_rewriter.count = self.aof_rewriter.failures = 0

@@ -6,6 +6,8 @@ request until it has been carried out, and every step can be repeated after a cr
 
 from __future__ import annotations
 
+import shlex
+
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -19,6 +21,14 @@ from starling.protocol.values import value
 
 COPIES_MAX = 5
 """The most `removed-N` directories. With all in use, the node waits until an administrator deletes one."""
+
+
+def restore_advice(server: Server, name: str) -> str:
+    """Returns the sentence that says how to get the keys back from the RDB file `name`."""
+    me = server.core.me if server.core is not None else None
+    address = me.client_address if me is not None and me.host else "HOST:PORT"
+    path = shlex.quote(f"{server.options.dir}/{name}")
+    return f"To add those that the cluster lacks, run `starling restore {address} {path} --skip-existing`"
 
 
 @value
@@ -75,6 +85,8 @@ class DataArchiver:
         self.rdb.stop()
         self.aof.flush_and_sync()
         self.aof_rewriter.switch_off()
+        name = f"{folder}/set-aside-{self.server.options.dbfilename}"
+        advice = "" if self.server.replication.data.state.is_discarded else self._write_snapshot(name)
         # A file that is already there is the original, moved before a crash. Its successor has nothing new.
         moved = self._data_files(f"{folder}/")
         for name in self._data_files(""):
@@ -82,7 +94,17 @@ class DataArchiver:
                 self.world.files.rename(name, f"{folder}/{name}")
         if self.server.options.appenddirname not in self._data_files(""):
             self.aof.folder.manifest, self.aof.folder.must_keep = Manifest(), False
-        self.log("warning", f"The data files of this removed node are now in the directory {folder}")
+        self.log("warning", f"The data files of this removed node are now in the directory {folder}{advice}")
+
+    def _write_snapshot(self, name: str) -> str:
+        """Saves the present keys, because `starling restore` reads no AOF. Returns the advice for the log."""
+        files = self.world.files
+        try:
+            if files.size_bytes(name) is None:
+                files.write_atomically(name, self.rdb.snapshot())
+        except RESOURCE_ERRORS as error:  # Renaming the files needs no space.
+            return f", without a new snapshot: {error_text(error)}"
+        return f". {restore_advice(self.server, name)}"
 
     def _empty(self) -> None:
         """Drops the keys, and makes sure that no file in use brings them back."""

@@ -18,6 +18,8 @@ Only a node that leaves its shard cancels the load.
 If the node is promoted after a failed load, it loads the snapshot again, or else its old AOF, and exits if it
 cannot. It continues without data only if the snapshot is corrupt and it has no AOF.
 
+Data that the cluster has given up is saved before it is discarded (persistence/set_aside_snapshots.py).
+
 With save points and no AOF, the sync ends when the received file is durable, and a diskless load is followed
 by a background save.
 """
@@ -44,7 +46,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import free_database
 from starling.protocol.data_state import DataState
 from starling.protocol.integers import parse_integer
-from starling.protocol.position import AUX_FIELD
+from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile, UnsupportedFile
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField
@@ -139,6 +141,7 @@ class FileReceiver:
             relaxed=host.server.accepts_unknown_rdb,
         )
         self._is_abandoned = self._is_loading = self._awaits_folder = False
+        self._position = Position()
 
     def take(self, data: bytes) -> None:
         assert self._file is not None
@@ -159,7 +162,7 @@ class FileReceiver:
                     raise UnsupportedFile(scan.offset, f"the primary uses more than {count} databases")
                 # Only Starling writes this field, and it has no types that we lack.
                 if part.name == AUX_FIELD:
-                    self._scan = None
+                    self._scan, self._position = None, parse_position(part.value)
                     return
         except UnsupportedFile:
             raise
@@ -182,8 +185,14 @@ class FileReceiver:
 
     def _await_role(self, failure: str) -> None:
         """Waits for nodes.conf, so that a power cut cannot leave the new data beside this node's old role."""
-        proceed = partial(self._host.server.runner.when_idle, partial(self._synced, failure))
+        proceed = partial(self._host.server.runner.when_idle, partial(self._set_aside, failure))
         self._host.when_config_saved(proceed)
+
+    def _set_aside(self, failure: str) -> None:
+        if failure or self._is_abandoned:
+            self._synced(failure)
+        else:
+            self._host.persistence.set_aside.before_full_sync(self._position, self._synced)
 
     def abandon(self) -> None:
         self._is_abandoned = True
@@ -330,6 +339,22 @@ class SocketReceiver:
             loader.check_end()
         except CorruptFile as error:
             raise LoadError(str(error)) from error
+        yield from self._set_aside()
+
+    def _set_aside(self) -> Work:
+        host = self._host
+        outcome: list[str] = []
+
+        def done(failure: str) -> None:
+            outcome.append(failure)
+            host.persistence.loading.wake()
+
+        position = parse_position(self.aux.get(AUX_FIELD, b""))
+        host.server.runner.when_idle(partial(host.persistence.set_aside.before_full_sync, position, done))
+        while not outcome:
+            yield False
+        if outcome[0]:
+            raise StoreError(outcome[0])
 
     def _resume(self) -> None:
         # Any bytes not loaded yet belong to an incomplete value, so reading must continue.

@@ -1,16 +1,17 @@
 """Cleans up keys that a node holds in slots that it does not own. They are deleted, or, if they may be the
-only copy, their slot is marked as IMPORTING so that cluster tools can find them.
+only copy, their slot is marked as IMPORTING so that cluster tools can find them. If a slot was taken away
+with its keys still here, they are first set aside in a snapshot.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import partial
 
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.engine.engine import Engine
+from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapshots
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.world import World
+from starling.cluster.node.world import Timer, World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip import slotset
 
@@ -23,6 +24,8 @@ could delete their keys before the tool has migrated them.
 """
 
 _DROP_BATCH = 128
+_RETRY_MS = 10_000
+_REASSIGNED = "its slots were reassigned without their keys"
 
 
 class StrayKeys:
@@ -32,11 +35,17 @@ class StrayKeys:
     An unsharded cluster has no other shard to hold the keys, so none are deleted there.
     """
 
-    def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
+    def __init__(
+        self, world: World, log: Log, server: Server, engine: Engine, set_aside: SetAsideSnapshots
+    ) -> None:
         self._world = world
         self._log = log
         self._server = server
         self._engine = engine
+        self._set_aside = set_aside
+        self._lost: set[int] = set()
+        """The lost slots whose keys wait for `_timer`."""
+        self._timer: Timer | None = None
 
     def promoted(self) -> None:
         """Called when this replica has become a primary. If it holds keys in a slot that another node owns,
@@ -53,8 +62,8 @@ class StrayKeys:
     def drop(self, slots: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost, and propagates the deletion.
 
-        If another node now owns a slot, deletion waits for GRACE_MS. Keys that may be the only copy are kept,
-        and their slot is marked as IMPORTING.
+        Deletion waits until no such slot has been lost for GRACE_MS, so that one snapshot covers them all.
+        Keys that may be the only copy are kept, and their slot is marked as IMPORTING.
         """
         core = self._server.core
         if core is None or not self._server.is_sharded:
@@ -64,27 +73,57 @@ class StrayKeys:
             return
         wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
         core.execute(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
-        if any(map(core.owners.id_of, filled)):
-            later = partial(self._engine.when_idle, partial(self._drop_unwanted, filled))
-            self._world.call_at(self._world.now_ms() + GRACE_MS, later)
-        else:
-            self._delete(filled)
+        self._drop_later(filled, GRACE_MS)
 
-    def _drop_unwanted(self, slots: list[int]) -> None:
+    def orphaned(self, migrated: int) -> None:
+        """Sets the keys aside before a sync with another shard, unless all are in the `migrated` slots."""
+        if slotset.without(slotset.from_slots(self._server.filled_slots()), migrated):
+            self._set_aside.save("its shard was given up")
+
+    def _drop_later(self, slots: list[int], delay_ms: int) -> None:
+        self._lost.update(slots)
+        if self._timer is not None:
+            self._timer.cancel()
+        later = partial(self._engine.when_idle, self._save_lost)
+        self._timer = self._world.call_at(self._world.now_ms() + delay_ms, later)
+
+    def _strays(self, slots: list[int]) -> list[int]:
+        """Returns those of the slots in which this primary still has keys that it does not own."""
         core = self._server.core
-        if core is not None and not core.me.is_replica:
-            self._delete(
-                slot for slot in slots if slot not in core.importing and core.owners[slot] is not core.me
+        if core is None or core.me.is_replica:
+            return []
+        # An atomic migration trims its own slots, and may have started to import one again.
+        wanted = core.me.owned | core.slot_map.migration_slots
+        filled = filter(self._server.databases[0].slot_count, slots)
+        return [slot for slot in filled if not slotset.contains(wanted, slot)]
+
+    def _save_lost(self) -> None:
+        core, slots, self._lost = self._server.core, self._strays(sorted(self._lost)), set()
+        # A slot that its source has taken back stays IMPORTING, as part of an unfinished migration.
+        if core is not None and not all(
+            each in core.importing and core.was_taken_back(each) for each in slots
+        ):
+            self._set_aside.save(_REASSIGNED, partial(self._drop_saved, slots))
+
+    def _drop_saved(self, slots: list[int], failure: str) -> None:
+        core = self._server.core
+        assert core is not None
+        if failure:
+            self._drop_later(slots, _RETRY_MS)
+            return
+        strays = self._strays(slots)
+        self._delete([slot for slot in strays if slot not in core.importing])
+        if kept := sum(slot in core.importing for slot in strays):
+            self._log(
+                "warning",
+                f"This node keeps its keys of {kept} slots that others now own, and shows them as importing. "
+                f"`starling fix {core.me.client_address}` returns them to the cluster and closes the slots",
             )
 
-    def _delete(self, slots: Iterable[int]) -> None:
+    def _delete(self, slots: list[int]) -> None:
         server = self._server
         database = server.databases[0]
-        # An atomic migration trims its own slots, and may have started to import one again.
-        migrating = server.core.slot_map.migration_slots if server.core is not None else 0
-        for slot in filter(database.slot_count, slots):
-            if slotset.contains(migrating, slot):
-                continue
+        for slot in slots:
             count = database.slot_count(slot)
             self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which this node no longer owns")
             if server.replication.feeds_anyone() or server.aof_buffer.is_open:

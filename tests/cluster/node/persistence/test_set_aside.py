@@ -10,6 +10,9 @@ import pytest
 from starling.cluster.node.persistence.set_aside import COPIES_MAX
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.core.discovery.seeded import LIMIT_MS, Seeded, core, remove, restart
+from tests.cluster.node.simulated import logged
+
+SNAPSHOT = "set-aside-dump.rdb"
 
 
 def removed_replica() -> tuple[Seeded, SimHost]:
@@ -38,6 +41,7 @@ def test_the_files_are_kept_whenever_the_power_fails() -> None:
     cluster, host = removed_replica()
     old_id, kept = core(host).me.node_id, {f"removed-1/{name}" for name in files_with_key(host)}
     assert len(kept) == 2
+    kept.add(f"removed-1/{SNAPSHOT}")
     disk, contents = host.disk, dict(host.disk.contents)
     for changes in itertools.count():
         disk.contents = dict(contents)
@@ -77,7 +81,8 @@ def test_the_node_waits_if_all_directories_are_taken() -> None:
     assert not core(host).me.claims
     del host.disk.contents["removed-3/node-id"]
     until_spare(cluster, host, old_id)
-    assert files_with_key(host) == {f"removed-3/{name}" for name in before}
+    assert files_with_key(host) == {f"removed-3/{name}" for name in (*before, SNAPSHOT)}
+    assert logged(host, f"removed-3/{SNAPSHOT} --skip-existing`")
 
 
 def test_an_empty_node_without_seeds_rejoins_and_keeps_no_copy() -> None:

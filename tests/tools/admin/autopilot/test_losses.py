@@ -117,3 +117,19 @@ def test_del_node_asks_only_if_the_replicas_primary_is_down(starling):
     assert second.call("DBSIZE") == 1
     starling(shard, f"{line} --yes", code=0)
     assert second.call("DBSIZE") == 0
+
+
+@pytest.mark.parametrize("acks", ["0", "auto"])
+@pytest.mark.parametrize("method", ["atomic", "keys"])
+def test_draining_a_shard_sets_nothing_aside(starling, method, acks):
+    shard = written(cluster_write_acks=acks, **AOF)
+    source, target = at(shard.primary), at(shard.hosts[1])
+    for number in range(300):
+        shard.set(f"key{number}", "value")
+    # Key by key, a whole shard would take a minute to simulate.
+    for slots, how in ((5261, "atomic"), (200, method)):
+        line = f"reshard {target} --from {source} --to {target} --slots {slots} --method {how} --yes"
+        starling(shard, line, code=0)
+    assert not shard.primary.core.me.owned
+    shard.run(3 * TIMEOUT_MS)
+    assert not [name for host in shard.hosts for name in host.disk.contents if "set-aside" in name]

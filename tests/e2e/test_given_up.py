@@ -1,0 +1,61 @@
+"""Gives up a paused shard of real processes, and gets its keys back by the commands in the node's log."""
+
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.options import Options
+from tests.support.process import CLI
+from tests.support.waiting import until
+
+KEYS = 300
+
+
+def starling(*args):
+    pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    return subprocess.run([*CLI, *args], text=True, timeout=120, check=False, **pipes)
+
+
+def advised(folder, subcommand):
+    """Waits for a node to log such a command, and returns its arguments."""
+
+    def commands():
+        logs = "".join(path.read_text() for path in folder.rglob("*.log"))
+        return re.findall(rf"`starling ({subcommand} [^`]*)`", logs)
+
+    until(f"advice to run {subcommand}", commands)
+    return shlex.split(commands()[0])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("write_acks", ["auto", 0])
+def test_the_keys_of_a_given_up_shard_can_be_restored(tmp_path, write_acks):
+    options = Options(replicas=1, write_acks=write_acks, directives={"appendonly": "yes"})
+    with Cluster(tmp_path, options) as cluster:
+        with cluster.client() as client:
+            for number in range(KEYS):
+                client.set(f"key{number}", number)
+        primary = cluster.primaries()[0]
+        shard = cluster.shard_of(primary)
+        entry = next(node for node in cluster.primaries() if node not in shard)
+        where = f"127.0.0.1:{entry.port}"
+        cluster.move_slots(5300, primary, entry, "atomic")  # Nodes save each slot that `fix` assigns.
+        for node in shard:
+            node.pause()
+        asked = starling("fix", where, "--with-unreachable-primaries")
+        assert (asked.returncode, "Their number is unknown" in asked.stdout) == (1, True), asked.stdout
+        done = starling("fix", where, "--with-unreachable-primaries", "--yes")
+        assert "All 16384 slots covered" in done.stdout
+        for node in shard:
+            node.resume()
+        done = starling(*advised(tmp_path, "restore"), "--yes")
+        assert done.returncode == 0, done.stdout
+        with cluster.client(entry) as client:
+            assert [int(client.get(f"key{number}")) for number in range(KEYS)] == [*range(KEYS)]
+        if write_acks:
+            done = starling(*advised(tmp_path, "fix"))
+            assert done.returncode == 0, done.stdout
+        until("a healthy cluster", lambda: starling("check", where).returncode == 0)
