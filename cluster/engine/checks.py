@@ -19,7 +19,7 @@ from starling.cluster.server.scripting import busy_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.errors import LOADING
-from starling.protocol.data_state import DISCARDED
+from starling.protocol.data_state import DISCARDED, DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -35,6 +35,8 @@ IMPORTING: Final = ErrorReply(b"READONLY You can't write until `starling import`
 NO_USABLE_DATA: Final = ErrorReply(
     b"MASTERDOWN This replica has no usable data until its full sync is complete."
 )
+
+_LISTS_KEYS: Final = frozenset(("keys", "scan", "randomkey"))
 
 HAND_OVER_STUCK: Final = ErrorReply(b"CLUSTERDOWN A slot migration is waiting for a shard that is down")
 
@@ -403,12 +405,25 @@ def check_data_usable(server: Server, request: Request) -> Reply:
     if replication.data.state in DISCARDED:  # The property would run interpreted code.
         uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
         return NO_USABLE_DATA if uses_data else PASS
-    core = server.core
-    if core is None or not (replication.is_stale and core.me.is_loading):
+    return check_has_data(server, request) if replication.data.is_stale else PASS
+
+
+def check_has_data(server: Server, request: Request) -> Reply:
+    """Keeps a replica that is new, has restarted empty or has changed shards from denying keys that exist."""
+    replication, core = server.replication, server.core
+    if not replication.is_stale:
         return PASS
-    # This replica is new or has restarted empty, and would deny keys that exist.
-    reads_keys = not request.any("pubsub") and keys_of(request.entry, request.argv, request.queued)
-    return NO_USABLE_DATA if (reads_keys or _spans_slots(request)) and not server.stored_count() else PASS
+    is_unsynced = replication.data.state is DataState.EMPTY
+    if core is None:
+        # A writable replica serves its own keys.
+        lacks_data = is_unsynced and not (request.any("write") or server.stored_count())
+    else:
+        lacks_data = core.me.is_loading and (is_unsynced or not server.stored_count())
+    if not lacks_data or request.any("pubsub"):
+        return PASS
+    names = [request.entry.name] + [entry.name for entry, _ in request.queued]
+    reads_keys = keys_of(request.entry, request.argv, request.queued) or not _LISTS_KEYS.isdisjoint(names)
+    return NO_USABLE_DATA if reads_keys or _spans_slots(request) else PASS
 
 
 def check_busy_script(server: Server, request: Request) -> Reply:

@@ -403,6 +403,10 @@ class ScriptCalls:
         view = self._view
         if (view is None or view.is_stale) and checks.check_stale_replica(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
+        if self._replication.data.is_stale:  # A script may read keys that it has not declared.
+            refusal = checks.check_has_data(self._server, request)
+            if type(refusal) is ErrorReply:
+                return refusal
         if running.has_written:
             return None
         if request.entry.writes:

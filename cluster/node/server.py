@@ -57,6 +57,7 @@ from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
+from starling.protocol.data_state import DataEvent
 
 if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import MetricsServer
@@ -425,6 +426,8 @@ class ServerNode:
             if self.core is not None:
                 self.server.replica_side.node_id = self.core.me.node_id
                 self.server.replica_side.primary_id = self.core.me.primary_id or ""
+            elif not self.server.stored_count():
+                self.replication.data.apply(DataEvent.CHANGE_SHARD)
             self.replicas.replicate_from(*primary)
             self.transfers.demotions += 1
         self.config_changes.adjust_oom_score()

@@ -33,7 +33,7 @@ CASES = [
     ("aof-disable-auto-gc yes", f"{AOF};BGREWRITEAOF;wait;disk", "type h"),
     ("auto-aof-rewrite-min-size 100", f"{AOF};{FILL};wait;log", "Starting automatic rewriting"),
     ("replica-read-only no", f"{ORPHAN};SET k v;EXISTS k", ":1"),
-    ("replica-serve-stale-data no", f"{ORPHAN};GET k", "MASTERDOWN"),
+    ("replica-serve-stale-data no", f"SET k v;{ORPHAN};GET k", "MASTERDOWN"),
     ("replica-priority 7", f"{ORPHAN};INFO replication", "slave_priority:7"),
     ("replica-announced no", f"{ORPHAN};INFO replication", "replica_announced:0"),
     ("repl-backlog-size 2mb", "INFO replication", "repl_backlog_size:2097152"),
