@@ -24,7 +24,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.ports import ClientPorts, PortService, StartError
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.cluster_parts import ClusterParts, load_cluster
+from starling.cluster.node.cluster_parts import ClusterParts, StoredCluster, load_cluster
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.node.config.aof_default import keep_existing_aof
 from starling.cluster.node.config.changes import ConfigChanges
@@ -39,6 +39,7 @@ from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.os.cgroup import fits_cgroup
 from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.claims import FileClaims
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.failover import CoordinatedFailover
@@ -47,7 +48,7 @@ from starling.cluster.node.request_hooks import NodeRequestHooks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Steps
 from starling.cluster.node.runtime.defrag import ActiveDefrag
-from starling.cluster.node.runtime.errors import ErrorLog
+from starling.cluster.node.runtime.errors import ErrorLog, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Endpoint, World
@@ -97,11 +98,8 @@ class ServerNode:
         self.background = Background(world, self.clock, lambda: self.after_requests())
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process, self)
         self.replication = Replication(options, world.random, self)
-        folder = AofFolder(world.files, self.log, options)
         own_options = options.snapshot()
-        stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
-        if stored is None:
-            keep_existing_aof(options, folder, self.log)
+        claims, stored = self._open_folder(process)
         self.core = stored.core if stored else None
         self.server = server = self._build_server()
         world.report_timings(server.statistics.loop, server.record_latency)
@@ -110,7 +108,7 @@ class ServerNode:
         own = Configuration(own_options, acl_text)
         self.file_check = FileCheck(world, server, own, process.sources, self.engine.when_idle)
         self.write_acks = WriteAcks(server)
-        self.persistence = Persistence(world, self.log, server, self.engine, folder, self)
+        self.persistence = Persistence(world, self.log, server, self.engine, claims, self)
         self.transfers = Transfers(self)
         hooks = NodeRequestHooks(world, server, self.persistence, self.transfers, self)
         # The methods are bound directly, because an interpreted wrapper would cost more than they do.
@@ -134,6 +132,21 @@ class ServerNode:
         if self.cluster is not None:
             self.cluster.shared.start(acl_text)
         self._offset_clock()
+
+    def _open_folder(self, process: ProcessInfo) -> tuple[FileClaims, StoredCluster | None]:
+        """Finds and reserves the data files. In between, nodes.conf may decide which of them are needed."""
+        world, options = self.world, self.options
+        folder = AofFolder(world.files, self.log, options)
+        claims = FileClaims(world, self.log, options, folder)
+        try:
+            claims.find_aof()
+            stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
+            if stored is None:
+                keep_existing_aof(options, folder, self.log)
+            claims.update()
+        except OSError as error:
+            raise StartError(f"Can't use the data files: {error_text(error)}") from error
+        return claims, stored
 
     def _offset_clock(self) -> None:
         if self.options.debug_clock_offset_ms:
@@ -450,6 +463,7 @@ class ServerNode:
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
         self.persistence.aof.stop()
+        self.persistence.claims.close()
 
     def fatal(self, text: str) -> None:
         """Logs the message and stops with exit code 1, because the node cannot continue safely."""

@@ -244,6 +244,14 @@ class Files(Protocol):
     def lock(self, name: str) -> bool:
         """Locks a file until exit, or returns False if another process holds the lock. Raises OSError."""
 
+    def reserve(self, name: str) -> Callable[[], None] | None:
+        """Reserves a name in the working directory until exit, and returns a function that releases it
+        earlier. Returns None if another process has reserved it. Raises OSError.
+        """
+
+    def names(self) -> list[str]:
+        """Returns the sorted names in the working directory. Raises OSError."""
+
 
 class ProgressCounter(Protocol):
     """Progress that a forked child counts in its own copy of memory and reports to its parent."""

@@ -94,6 +94,10 @@ class ConfigChanges:
 
     def _apply(self, name: str) -> None:
         host, options = self._host, self._host.options
+        if name == "dir":
+            host.persistence.claims.enter_dir()
+        elif name in ("dbfilename", "save", "appendonly"):
+            host.persistence.claims.update()
         if name in ("loglevel", "log-format", "log-timestamp-format", "hide-user-data-from-log"):
             host.log.configure(options)
         elif name == "appendonly":
@@ -105,7 +109,6 @@ class ConfigChanges:
         elif name in ("save", "stop-writes-on-bgsave-error"):
             host.persistence.rdb.update_write_refusal()
         elif name == "dir":
-            options.dir = host.world.files.enter(options.dir)
             host.persistence.aof_rewriter.dir_changed()
         elif name == "tcp-keepalive":
             host.world.keepalive_s = options.tcp_keepalive

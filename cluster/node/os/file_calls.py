@@ -1,6 +1,6 @@
 """The system calls on files. The simulator replaces only these, and so runs the real code above them."""
 
-# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH116, PTH118
+# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH116, PTH118, PTH208
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.node.os.descriptors import open_file
+from starling.cluster.node.os.reservations import Reservations
 from starling.cluster.node.os.system import swap_names, sync_data, sync_file
 from starling.cluster.node.os.threads import Threads
 
@@ -60,6 +61,11 @@ class FileCalls(Protocol):
     def lock(self, name: str, /) -> bool:
         """Locks a file until exit, or returns False if another process holds the lock."""
 
+    def reserve(self, name: str, /) -> Callable[[], None] | None:
+        """Returns the function that releases the name, or None if another process has reserved it."""
+
+    def listdir(self) -> list[str]: ...
+
     def set_synced_size(self, descriptor: int, size_bytes: int, /) -> None:
         """Stores the size in an extended attribute of the file, if that is possible. Never raises."""
 
@@ -88,6 +94,7 @@ class OsFileCalls:
     def __init__(self) -> None:
         self._thread = _ThreadState()
         self._threads = Threads()
+        self._reservations = Reservations()
         self._pid = 0
         self._on_wait: Callable[[int], bool] | None = None
 
@@ -169,6 +176,12 @@ class OsFileCalls:
             os.close(descriptor)
             return False
         return True
+
+    def reserve(self, name: str) -> Callable[[], None] | None:
+        return self._reservations.reserve(name)
+
+    def listdir(self) -> list[str]:
+        return os.listdir(self._path("."))
 
     def set_synced_size(self, descriptor: int, size_bytes: int) -> None:
         if hasattr(os, "setxattr"):

@@ -10,7 +10,7 @@ import errno
 import os
 import posixpath
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
 from starling.cluster.node.os.file_calls import FileCalls, OsFileCalls
@@ -131,6 +131,12 @@ class OsFiles:
 
     def lock(self, name: str) -> bool:
         return self.calls.lock(name)
+
+    def reserve(self, name: str) -> Callable[[], None] | None:
+        return self.calls.reserve(name)
+
+    def names(self) -> list[str]:
+        return sorted(self.calls.listdir())
 
     def _rename_in(self, temporary: str, name: str, parts: Iterable[bytes], *, private: bool) -> None:
         """Writes the file `temporary`, and renames it durably to `name`."""

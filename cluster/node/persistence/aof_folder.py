@@ -190,6 +190,10 @@ class AofFolder:
             raise FileNotFoundError(2, "No such file or directory", file.name)
         return size
 
+    def total_bytes(self) -> int:
+        """Returns the size of the listed files, as far as they exist. Raises OSError."""
+        return sum(self.files.size_bytes(self.path(each.name)) or 0 for each in self.manifest.files)
+
     def retain(self, names: set[str]) -> None:
         self.has_released_files |= not self.retained <= names
         self.retained = names

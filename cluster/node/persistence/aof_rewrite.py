@@ -259,6 +259,7 @@ class AofRewriter:
             self._child_ended(rewrite, failure)
 
         try:
+            self._rdb.claims.update(needs_aof=True)
             self._folder.make()
             seed = self._begin_increment()
             self.count += 1
@@ -332,6 +333,7 @@ class AofRewriter:
         with contextlib.suppress(*RESOURCE_ERRORS):
             self.base_bytes = self._folder.size_bytes(rewrite.manifest.files[0])
             self._aof.recompute_size()
+        self._rdb.claims.note_snapshot()
         finished = partial(self._log, "notice", "Background AOF rewrite finished successfully")
         self._installer.delete_history(finished)
 

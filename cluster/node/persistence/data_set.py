@@ -12,7 +12,9 @@ from starling.cluster.node.persistence.aof import WAITING, AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolderError, kept_name
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.file_choice import DataFiles
+from starling.cluster.node.persistence.claims import FileClaims
+from starling.cluster.node.persistence.file_choice import Choice, DataFiles
+from starling.cluster.node.persistence.file_question import which_file
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
 from starling.cluster.node.persistence.rdb import DISCARDED, PART_BYTES, RdbPersistence
 from starling.cluster.node.runtime.errors import error_text
@@ -53,6 +55,7 @@ class DataSet:
     aof: AofWriter
     aof_rewriter: AofRewriter
     loading: Loading
+    claims: FileClaims
 
     def __post_init__(self) -> None:
         self.is_loaded = False
@@ -79,6 +82,8 @@ class DataSet:
 
         def ended(error: LoadError | None) -> None:
             self.is_loaded = error is None
+            if error is None:
+                self.claims.loaded()
             done(error)
 
         appendonly = self.server.options.appendonly
@@ -88,7 +93,10 @@ class DataSet:
             else:
                 self._folder.read_manifest()
             files = DataFiles(self._folder, self.server.options)
-            loads_aof, has_all = files.choose()
+            loads_aof, has_all = self._choose(files)
+        except LoadError as error:
+            ended(error)
+            return
         except (AofFolderError, OSError) as error:
             ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}"))
             return
@@ -101,6 +109,20 @@ class DataSet:
             self._folder.is_outdated = files.record.is_same and files.record.state == b"outdated"
             self.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
         self.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), self.rdb, ended)
+
+    def _choose(self, files: DataFiles) -> Choice:
+        """Raises LoadError if the operator must choose, or OSError."""
+        options, claims = self.server.options, self.claims
+        if claims.shares_snapshot:
+            files.ignore_shared_snapshot()
+        choice = files.choose()
+        if claims.shares_snapshot or not (
+            choice.loads_aof and files.is_snapshot_copied_in(claims.seen_snapshot)
+        ):
+            return choice
+        if options.appendonly:
+            raise LoadError(which_file(self.world.files, options))
+        return Choice(loads_aof=False, has_all=False)
 
     def _starts_as_replica(self) -> bool:
         server = self.server

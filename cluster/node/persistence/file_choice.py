@@ -2,6 +2,7 @@
 
 `appendonly` decides, unless the contents show that the other file is newer. For that, each snapshot names the
 AOF beside it. A separate state file could not be written when an AOF is turned off because the disk is full.
+The owner file (owner_file.py) only shows that a snapshot is none of the node's own doing.
 
 File times never show which data is newer, because copying changes them. They only show that an operator has
 put a snapshot in place after the node last wrote its AOF.
@@ -17,14 +18,17 @@ from zlib import crc32
 
 from starling.cluster.node.persistence.aof import ON, AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.owner_file import UNREADABLE, SeenSnapshot, fingerprint
 from starling.cluster.node.persistence.rdb import DEFAULT_NAME, NAME_FIELD
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import AuxField
+from starling.protocol.rdb.versions import MAGICS
 
 AOF_FIELD: Final = b"starling-aof"
 """The RDB auxiliary field that describes the AOF at the time of the snapshot.
@@ -72,15 +76,11 @@ def describe_aof(aof: AofWriter, pending_bytes: int) -> dict[bytes, bytes]:
             state, size_bytes = b"on", aof.size_bytes + pending_bytes
         else:
             kept = b"outdated" if folder.is_outdated else b"unloaded"
-            state, size_bytes = kept if folder.must_keep else b"off", _size_bytes(folder)
+            state, size_bytes = kept if folder.must_keep else b"off", folder.total_bytes()
         heads = [b"%d:%d" % (len(head), crc32(head)) for head in _aof_heads(folder)]
     except RESOURCE_ERRORS:
         return {}  # An unreadable AOF must not prevent a snapshot.
     return {AOF_FIELD: b"%b %d %d %b" % (state, folder.manifest.base_sequence, size_bytes, b" ".join(heads))}
-
-
-def _size_bytes(folder: AofFolder) -> int:
-    return sum(folder.files.size_bytes(folder.path(each.name)) or 0 for each in folder.manifest.files)
 
 
 def _aof_heads(folder: AofFolder) -> list[bytes]:
@@ -149,7 +149,9 @@ class DataFiles:
         return Choice(loads_aof=True, has_all=self._is_aof_later() and not is_foreign)
 
     def _without_appendonly(self) -> Choice:
-        if not self._is_own_aof() or any(self._files.size_bytes(path) is None for path in self._paths):
+        if not self.is_own_aof(if_unnamed=self._options.dbfilename == DEFAULT_NAME) or any(
+            self._files.size_bytes(path) is None for path in self._paths
+        ):
             return Choice(loads_aof=False, has_all=False)
         if not self.has_snapshot:
             # Without save points, the node may have run as a cache for any time since it turned the AOF off,
@@ -165,15 +167,54 @@ class DataFiles:
         """Whether the snapshot's data began with this AOF."""
         return self.record.is_same and self.record.state in (b"on", b"off")
 
-    def _is_own_aof(self) -> bool:
-        """Whether the AOF belongs to this node, and not to a server with another `dbfilename` that shares the
-        directory.
+    def is_own_aof(self, *, if_unnamed: bool) -> bool:
+        """Whether the contents show that the AOF belongs to this node, and not to a server with another
+        `dbfilename`. Redis's base files name none, and neither do those without an RDB preamble.
         """
-        name = self._base.aux.get(NAME_FIELD, DEFAULT_NAME.encode()).decode(errors="surrogateescape")
-        return self.record.state in (b"on", b"off") or name == self._options.dbfilename
+        aux = self._base.aux
+        if self.record.state in (b"on", b"off"):
+            return True
+        if NAME_FIELD not in aux and SEED_FIELD not in aux:
+            return if_unnamed
+        name = aux.get(NAME_FIELD, DEFAULT_NAME.encode()).decode(errors="surrogateescape")
+        return name == self._options.dbfilename
+
+    def ignore_shared_snapshot(self) -> None:
+        """Keeps another node's snapshot in a shared RDB file from being loaded in place of the AOF."""
+        if self._paths and self._options.appendonly and not self.record.is_same:
+            self.has_snapshot, self.snapshot = False, RdbHead(b"")
+
+    def is_snapshot_copied_in(self, seen: SeenSnapshot | None) -> bool:
+        """Whether an operator has put the RDB file in place since the node recorded `seen`, and its data may
+        differ from the AOF's.
+        """
+        if (
+            seen is None
+            or not (self._paths and self.snapshot.data.startswith(MAGICS))
+            or self._has_same_data()
+        ):
+            return False
+        files, name, record = self._files, self._options.dbfilename, self.record
+        found, changed_ns = fingerprint(files, name), files.changed_ns(name)
+        times_ns = [files.changed_ns(path) for path in self._paths]
+        if found == seen.fingerprint:
+            # Only the file time shows a copy of the last snapshot, unless all files have been touched.
+            is_touched = changed_ns != seen.changed_ns and times_ns[0] == seen.base_changed_ns
+            return is_touched and changed_ns > max(times_ns)
+        # The owner file lags after a crash, and after a return to release 1.4.
+        if seen.sequence < self._folder.manifest.base_sequence and changed_ns < times_ns[0]:
+            return False  # The file was here before the last rewrite.
+        is_later = (record.sequence, record.size_bytes) >= (seen.sequence, seen.size_bytes)
+        is_saved_since = record.is_same and is_later and self.snapshot.saved_s >= seen.seen_s
+        return not is_saved_since and seen.incoming not in (found, UNREADABLE)
+
+    def _has_same_data(self) -> bool:
+        if self._base.data == self.snapshot.data:  # The AOF began as a copy of this file.
+            return self._folder.total_bytes() == self._files.size_bytes(self._options.dbfilename)
+        return self._was_in_use() and not self._growth_bytes()
 
     def _growth_bytes(self) -> int:
-        return _size_bytes(self._folder) - self.record.size_bytes
+        return self._folder.total_bytes() - self.record.size_bytes
 
     def _is_aof_later(self) -> bool:
         """Whether the AOF was appended to or rewritten after the snapshot."""
@@ -192,7 +233,7 @@ class DataFiles:
     def _is_aof_blank(self) -> bool:
         """Whether the AOF has never had any data."""
         empty_bytes = len(self._base.data) if self._base.is_empty else 0
-        return self._folder.manifest.base_sequence == 1 and _size_bytes(self._folder) == empty_bytes
+        return self._folder.manifest.base_sequence == 1 and self._folder.total_bytes() == empty_bytes
 
     def _is_snapshot_put_in(self) -> bool:
         """Whether the RDB file got into the directory after the last change to the AOF."""
@@ -224,7 +265,7 @@ class DataFiles:
                 not head or crc32(head[:size]) == crc for head, (size, crc) in zip(heads, sums, strict=False)
             ]
         elif match := re.fullmatch(rb"\w+/(\d{1,18})/ (.*)", aux.get(_FIELD_OF_1_1, b"")):
-            record = AofRecord(b"off", int(match[1]), _size_bytes(self._folder))
+            record = AofRecord(b"off", int(match[1]), self._folder.total_bytes())
             same = [*map(bytes.startswith, match[2].split(b" "), (hexlify(head[:128]) for head in heads))]
         else:
             return AofRecord()

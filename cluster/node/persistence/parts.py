@@ -7,9 +7,9 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import AofHost, AofWriter
-from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.child_progress import ChildTracker
+from starling.cluster.node.persistence.claims import FileClaims
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbHost, RdbPersistence
@@ -28,18 +28,25 @@ class PersistenceHost(AofHost, RdbHost, Protocol):
 
 class Persistence:
     def __init__(
-        self, world: World, log: Log, server: Server, engine: Engine, folder: AofFolder, host: PersistenceHost
+        self,
+        world: World,
+        log: Log,
+        server: Server,
+        engine: Engine,
+        claims: FileClaims,
+        host: PersistenceHost,
     ) -> None:
+        self.claims = claims
         self.loading = Loading(world, log, server)
         children = ChildTracker(world)
-        self.aof = AofWriter(world, log, server, folder, children, host)
+        self.aof = AofWriter(world, log, server, claims.folder, children, host)
         aux = partial(_rdb_aux, server)
         self.rdb = RdbPersistence(
-            world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host
+            world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host, claims
         )
         self.aof_rewriter: AofRewriter = AofRewriter(world, log, server, self.aof, self.rdb)
         self.data_set = DataSet(
-            world, log, server, engine, self.rdb, self.aof, self.aof_rewriter, self.loading
+            world, log, server, engine, self.rdb, self.aof, self.aof_rewriter, self.loading, claims
         )
         self.archiver = DataArchiver(world, log, server, engine, self.rdb, self.aof, self.aof_rewriter)
         self.set_aside = SetAsideSnapshots(world, log, server, self.rdb)

@@ -70,6 +70,16 @@ class Rewriter(Protocol):
     def describe(self) -> dict[bytes, bytes]: ...
 
 
+class Claims(Protocol):
+    """The part of FileClaims that a save or rewrite needs."""
+
+    def update(self, *, needs_aof: bool = False) -> None: ...
+
+    def check_snapshot(self) -> None: ...
+
+    def note_snapshot(self) -> None: ...
+
+
 class RdbPersistence:
     """Loads and saves the RDB file. `aux` returns the replication id and offset as auxiliary fields."""
 
@@ -83,6 +93,7 @@ class RdbPersistence:
         backlog: AofBacklog,
         rewriter: Callable[[], Rewriter],
         host: RdbHost,
+        claims: Claims,
     ) -> None:
         self._world = world
         self._log = log
@@ -90,7 +101,7 @@ class RdbPersistence:
         self._options = server.options
         self._own_aux = aux
         self._backlog, self._rewriter, self._host = backlog, rewriter, host
-        self.children = children
+        self.children, self.claims = children, claims
         self._child: Child | None = None
         self._child_since_ms = 0
         self._child_dirty = 0
@@ -209,6 +220,7 @@ class RdbPersistence:
                 "Removing the RDB file used to feed replicas in a persistence-less instance",
             )
             try:
+                self.claims.check_snapshot()
                 self._world.files.remove(options.dbfilename)
             except RESOURCE_ERRORS as error:
                 self._log("warning", f"Error removing {options.dbfilename}: {error_text(error)}")
@@ -289,6 +301,7 @@ class RdbPersistence:
         """
         self.started_snapshots += 1
         try:
+            self.claims.check_snapshot()
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot(is_own_file=True))
         except RESOURCE_ERRORS as error:
             self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
@@ -416,6 +429,7 @@ class RdbPersistence:
             done(failure or ("dir or dbfilename has changed" if has_moved else ""))
 
         try:
+            self.claims.check_snapshot()
             child = self._world.fork_save(
                 self._options.dbfilename,
                 lambda: self.snapshot(count=progress.count, version=version, is_own_file=True),
@@ -470,6 +484,7 @@ class RdbPersistence:
         self._server.dirty -= dirty
         self.last_save_ms, self._saved_ms = self._world.unix_ms(), self._world.now_ms()
         self._record_status(ok=True)
+        self.claims.note_snapshot()
 
     def _may_fork(self) -> bool:
         if self.is_busy or self._server.replication.data.state.is_discarded:

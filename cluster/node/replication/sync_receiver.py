@@ -111,6 +111,7 @@ def begin(
     # A node that has spoiled its copy by abandoning a script must get a new one even without a disk, or its
     # shard may refuse writes for good. Others do not risk the memory for two datasets.
     must_avoid_disk = disk_failed and host.replication.data.state is DataState.TORN
+    must_avoid_disk |= not host.persistence.claims.may_write_snapshot()
     if must_avoid_disk or mode == "swapdb" or (mode == "on-empty-db" and is_empty):
         return SocketReceiver(
             host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history
@@ -181,7 +182,15 @@ class FileReceiver:
             self._remove()
             self._done({}, error)
             return
-        self._file.sync_soon(self._await_role)
+        self._file.sync_soon(self._announce)
+
+    def _announce(self, failure: str) -> None:
+        """Waits for the owner file, so that a restart cannot take the snapshot for an operator's."""
+        if self._is_abandoned:
+            return
+        self._host.persistence.claims.expect_snapshot(
+            self._name, lambda error: self._await_role(failure or error)
+        )
 
     def _await_role(self, failure: str) -> None:
         """Waits for nodes.conf, so that a power cut cannot leave the new data beside this node's old role."""
@@ -223,6 +232,7 @@ class FileReceiver:
             self._file.close()
             self._file = None
             host.world.files.rename(self._name, name, durable=False)
+            host.persistence.claims.note_snapshot()
             self._awaits_folder = _relies_on_rdb(host.options)
             host.world.in_background(partial(host.world.files.sync_folder, "."), self._folder_synced)
         except RESOURCE_ERRORS as error:

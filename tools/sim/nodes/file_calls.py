@@ -164,6 +164,13 @@ class SimFileCalls:
         self._disk.locks.add(name)
         return is_free
 
+    def reserve(self, _name: str) -> Callable[[], None] | None:
+        """Always succeeds: a simulated machine runs one node."""
+        return lambda: None
+
+    def listdir(self) -> list[str]:
+        return list(self._tree.root.entries)
+
     def set_synced_size(self, descriptor: int, size_bytes: int) -> None:
         self._file(descriptor).synced_size = size_bytes
 

@@ -86,7 +86,7 @@ def test_an_fsync_that_fails_after_the_aof_was_turned_off_refuses_no_write():
 def test_files_without_a_manifest_are_neither_replayed_nor_overwritten():
     writer = Writer()
     writer.single.world.files.remove(MANIFEST)
-    before = dict(writer.disk.contents)
+    before = {name: data for name, data in writer.disk.contents.items() if name.startswith("appendonlydir/")}
     assert [writer.restarted_count(), writer.restarted_count()] == [0, 0]
     assert {name: writer.disk.contents[name] for name in before} == before
 

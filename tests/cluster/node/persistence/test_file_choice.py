@@ -140,6 +140,7 @@ def test_a_backup_that_was_put_back_is_loaded_and_the_aof_is_kept(then):
 def test_a_foreign_snapshot_replaces_only_an_aof_that_never_had_data():
     single = SingleNode(appendonly="yes")
     for name in ("first", "second", "third"):
+        single.disk.contents.pop("appendonlydir.owner")  # Redis and release 1.4 leave none.
         single.disk.contents["dump.rdb"] = after(f"SET a {name}; SAVE").disk.contents["dump.rdb"]
         assert loaded(single) == "first"
         run(single, "SAVE")

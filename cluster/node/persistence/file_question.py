@@ -1,0 +1,32 @@
+"""The message with which a start stops if an operator has put a snapshot beside an AOF that has data."""
+
+from __future__ import annotations
+
+import posixpath
+from shlex import quote
+
+from starling.cluster.node.persistence.aof_folder import kept_name
+from starling.cluster.node.world import Files
+from starling.cluster.spec.options import ServerOptions
+
+_CLUSTER_STEPS = (
+    " To roll a whole shard back, stop its other nodes and give them the same snapshot in the same way "
+    "before you start any, or one with newer data takes over."
+)
+
+
+def which_file(files: Files, options: ServerOptions) -> str:
+    """Returns the question, with a shell command for each answer. Raises OSError."""
+
+    def path(name: str) -> str:
+        return quote(posixpath.join(options.dir, name))
+
+    name, folder = options.dbfilename, options.appenddirname
+    # Other servers may have their AOF in the same directory, under another prefix.
+    kept, parts = path(kept_name(files, folder)), path(f"{folder}/{options.appendfilename}")
+    return (
+        f"{name} has been put into this directory, and the AOF in {folder} has other data. Choose which file "
+        "to use, and start again. Neither command deletes anything. "
+        f"To load {name}: `mkdir {kept} && mv {parts}* {kept}`. "
+        f"To load the AOF: `mv {path(name)} {path(kept_name(files, name))}`."
+    ) + (_CLUSTER_STEPS if options.cluster_enabled else "")

@@ -1,0 +1,102 @@
+"""Finds a node's AOF in a directory that other servers may use too (docs/reference/data-files.md).
+
+Standalone servers are told apart by `dbfilename`, and cluster nodes by `cluster-config-file`. The first one
+gets `appenddirname` for its AOF. Each further one gets that name with its own appended.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.file_choice import DataFiles
+from starling.cluster.node.persistence.owner_file import Owner, owner_suffix, read_owner
+from starling.cluster.node.persistence.rdb import DEFAULT_NAME, NAME_FIELD
+from starling.cluster.node.world import Files
+from starling.cluster.spec.options import ServerOptions
+
+
+def config_file(options: ServerOptions) -> str:
+    return options.cluster_config_file if options.cluster_enabled else ""
+
+
+def second_folder(options: ServerOptions, first: str) -> str:
+    """Returns the AOF directory of a server that finds the directory `first` taken."""
+    return f"{first}-{(config_file(options) or options.dbfilename).replace('/', '-')}"
+
+
+class Neighbors:
+    """What the files in the working directory show of the servers that use it. May raise OSError."""
+
+    def __init__(self, files: Files, options: ServerOptions) -> None:
+        self._files, self._options = files, options
+        try:
+            self._names = files.names()
+        except PermissionError:
+            self._names = [options.appenddirname + owner_suffix(options)]
+        suffix, self._config = owner_suffix(options), config_file(options)
+        self.owners: dict[str, Owner] = {
+            name.removesuffix(suffix): owner
+            for name in self._names
+            if name.startswith(options.appenddirname)
+            and name.endswith(suffix)
+            and (owner := read_owner(files, name))
+        }
+        """By AOF directory."""
+
+    def has_aof(self, folder: str) -> bool:
+        return self._files.size_bytes(f"{folder}/{self._options.appendfilename}.manifest") is not None
+
+    def own_folder(self, aof: AofFolder) -> str:
+        """Returns the directory that has this node's AOF, or "" if there is none. `aof` has not been read."""
+        first = self._options.appenddirname
+        second = second_folder(self._options, first)
+        if second not in self.owners and self.has_aof(second):
+            return second
+        further = [each for each in self.owners if each.startswith(f"{first}-")]
+        folders = [each for each in (*further, first) if each in self.owners and self.has_aof(each)]
+        own = [each for each in folders if self.is_same(self.owners[each])]
+        if own := own or [each for each in folders if self._is_renamed(self.owners[each], aof)]:
+            return own[0]
+        return first if first not in folders and self._takes_unowned(aof) else ""
+
+    def is_same(self, owner: Owner) -> bool:
+        if self._config and owner.cluster_config_file:
+            return self._config == owner.cluster_config_file
+        return self._options.dbfilename in owner.snapshots
+
+    def _is_renamed(self, owner: Owner, aof: AofFolder) -> bool:
+        """Whether the file by which the owner is known has been moved to this node's name for it."""
+        size_bytes = self._files.size_bytes
+        if self._config and owner.cluster_config_file:
+            return size_bytes(owner.cluster_config_file) is None
+        snapshot = DataFiles(aof, self._options).snapshot
+        name = snapshot.aux.get(NAME_FIELD, DEFAULT_NAME.encode()).decode(errors="surrogateescape")
+        return bool(snapshot.aux) and name in owner.snapshots and size_bytes(name) is None
+
+    def _takes_unowned(self, aof: AofFolder) -> bool:
+        """Whether there is an AOF without an owner file, and it is this node's."""
+        options = self._options
+        if not self.has_aof(options.appenddirname) and self._files.size_bytes(aof.prefix) is None:
+            return False
+        if states_appendonly(options):  # Redis would load it too.
+            return True
+        if self.shares_snapshot():
+            return False
+        try:
+            aof.read_manifest()
+        except AofFolderError:
+            return True  # The load reports it.
+        others = (each for each in self._names if each != options.dbfilename and not each.startswith("temp-"))
+        return DataFiles(aof, options).is_own_aof(
+            if_unnamed=not any(each.endswith(".rdb") for each in others)
+        )
+
+    def shares_snapshot(self) -> bool:
+        """Whether other cluster nodes may write this node's RDB file, as Redis allows."""
+        name, config, names = self._options.dbfilename, self._config, self._names
+        others = {each for each in names if each != config and f"{each}.lock" in names}
+        known = {each.cluster_config_file: name in each.snapshots for each in self.owners.values()}
+        return bool(config) and any(known.get(each, name == DEFAULT_NAME) for each in others)
+
+
+def states_appendonly(options: ServerOptions) -> bool:
+    return options.appendonly and not options.is_derived("appendonly")
