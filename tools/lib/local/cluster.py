@@ -58,7 +58,7 @@ _TIMEOUT_S = 60.0
 _PROBE_TIMEOUT_S = 1.0
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
-_NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "redis.conf")
+_NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "appendonlydir.owner", "redis.conf")
 _NODES_CONF_SUFFIXES = (
     *("", ".lock", ".reserve", ".tmp", ".recent", ".recent.spare", ".acked", ".shared", ".own"),
     *(".synced", ".syncing", ".spare"),  # Releases up to 1.0 wrote these.
@@ -402,7 +402,7 @@ class LocalCluster:
         for listed in (self.node_dirs, self.members.removed):
             listed[:] = [each for each in listed if each != node_dir]
         named = [self.setting(node_dir, name) for name in _NAMED_FILES]
-        names = {*_NODE_FILES, node_dir.log.name, node_dir.pidfile.name, *named}
+        names = {*_NODE_FILES, node_dir.log.name, node_dir.pidfile.name, "starling.lock", *named}
         companions = {self._nodes_conf(node_dir).name + suffix for suffix in _NODES_CONF_SUFFIXES}
         _delete([path for path in node_dir.folder.glob("*") if path.name in names | companions])
         with suppress(OSError):  # It stays if the user keeps other files there.
