@@ -143,7 +143,7 @@ class Eviction:
             self._had_room = False
             memory.recount()  # At startup, the last measurement may include the loader's buffers.
         over = memory.limited_bytes() - limit_bytes
-        is_paused = over > 0 and server.paused(writes=True)
+        is_paused = over > 0 and (server.paused(writes=True) or server.replication.aof_failed)
         if over > 0 and self._had_room:
             over = self._confirm(between_requests)
         if memory.cached_until_ns < self._evicting_until_ns:

@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
 from starling.cluster.engine.invoke cimport invoke
 from starling.cluster.engine.propagate cimport Propagation
+from starling.cluster.engine.unstored_writes cimport UnstoredWrites
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.event_loop cimport LoopStatistics
@@ -32,6 +33,7 @@ cdef class Executor:
     cdef list _deferred
     cdef Session _serving, _waking
     cdef readonly object unblocker, fast_path
+    cdef readonly UnstoredWrites unstored
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,

@@ -14,6 +14,7 @@ from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
+from starling.cluster.engine.unstored_writes import UnstoredWrites
 from starling.cluster.server.acl_errors import denied_in_exec
 from starling.cluster.server.context import Context
 from starling.cluster.server.latency import round_duration
@@ -63,6 +64,7 @@ class Executor:
         self._deferred: list[Callable[[], object]] = []
         self.fast_path = FastPath(server, table)
         self.unblocker = Unblocker(server, table, self.fast_path, self._retry_blocked, self._record_blocked)
+        self.unstored = UnstoredWrites(server)
         self.ended_ns = 0
         """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
 
@@ -161,6 +163,8 @@ class Executor:
         denied, user = None, session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             denied = denied_in_exec(self._server, session, entry.spec, argv)
+        if self.unstored.error:
+            self.unstored.note_call(entry.spec, argv)
         reply = self.call(session, entry, argv) if denied is None else denied
         session.last_command = outer_command
         return reply
@@ -170,6 +174,8 @@ class Executor:
         reply. Afterwards the client that started the script is the current client again.
         """
         client = self._serving
+        if self.unstored.error:
+            self.unstored.note_call(entry.spec, argv)
         reply = self.call(session, entry, argv)
         self._serving = client
         return reply

@@ -15,6 +15,7 @@ cdef object _NORMAL, _PUBSUB
 cdef class WaitingConnection(Connection):
     cpdef send(self)
     cpdef release(self, long long overdue_ms=*)
+    cpdef aof_flushed(self)
 
 
 @cython.final

@@ -96,6 +96,12 @@ class WaitingConnection(Connection):
         `overdue_ms`, by default the present time.
         """
 
+    def aof_failed(self) -> None:
+        """Replaces the replies that wait for the AOF with errors (unstored_writes.py)."""
+
+    def aof_flushed(self) -> None:
+        """Ends the replies' wait for the AOF."""
+
     def held_bytes(self) -> int:
         return 0
 

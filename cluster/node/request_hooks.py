@@ -30,6 +30,7 @@ class NodeRequestHooks:
     ) -> None:
         self._world, self._server, self._node = world, server, node
         self._aof, self._data_set = persistence.aof, persistence.data_set
+        self._unstored = persistence.aof.unstored
         self._transfers, self._begun_transfers = transfers, transfers.begun
         core = server.core
         self._inputs = core.inputs if core is not None else Count()
@@ -70,9 +71,14 @@ class NodeRequestHooks:
 
     def before_reply(self) -> None:
         """Flushes the AOF buffer, which must happen before a write is acknowledged."""
+        aof_buffer = self._server.aof_buffer
+        if aof_buffer.pending:
+            self._flush_aof()
+        if self._unstored.waiting and (not aof_buffer.pending or aof_buffer.error):
+            self._unstored.release()
+
+    def _flush_aof(self) -> None:
         server = self._server
-        if not server.aof_buffer.pending:
-            return
         if server.replication.primary is not None:
             self._settle()  # Slot claims from the stream are saved before the writes behind them.
         always_syncs = server.core is not None and self._aof.always_syncs()

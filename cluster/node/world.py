@@ -170,6 +170,9 @@ class AppendFile(Protocol):
     def write(self, data: bytes | bytearray) -> None:
         """Appends data, which survives kill -9 but maybe not a power cut. On OSError, none of it remains."""
 
+    def take_back(self, size_bytes: int) -> None:
+        """Removes this many bytes from the end: now if the disk allows it, or else before the next write."""
+
     def sync(self) -> None:
         """Fsyncs the file, so that its contents survive a power cut. Raises OSError."""
 

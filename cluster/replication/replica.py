@@ -666,10 +666,11 @@ class PrimaryLink:
         self._acked_ms = now_ms
         if self._replication.divergence.error:
             return
-        synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
+        synced = -1 if self._replication.awaits_aof() else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
         is_reported = synced >= 0 or (self._replication.awaits_aof() and self._replica_side.node_id)
-        offset = decimal(self._replication.offset)
+        # Nor may WAIT count what a failed AOF lacks. A primary never lowers a replica's offset.
+        offset = decimal(0 if self._replication.aof_failed else self._replication.offset)
         if is_reported:
             argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]
         else:

@@ -15,6 +15,7 @@ cdef class Replication:
     cdef public long long offset, data_offset, written_offset, data_generation, unpropagated_changes
     cdef public int database
     cdef public bint _must_select, _is_from_aof, has_outdated_proof, is_enabling_aof, is_takeover, offset_frozen
+    cdef public bint aof_failed
     cdef public long long synced_offset, loaded_aof_offset
     cdef public object data, earlier_ids, _options, _rng, _token
 

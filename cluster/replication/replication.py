@@ -69,6 +69,7 @@ class Replication:
     has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
     is_takeover         the coming promotion is by CLUSTER FAILOVER TAKEOVER
     is_enabling_aof     CONFIG SET has turned the AOF on, and its first rewrite has not ended
+    aof_failed          despite `appendfsync always`, the AOF could not store writes that were executed
     """
 
     def __init__(self, options: ServerOptions, rng: random.Random, links: Links) -> None:
@@ -80,6 +81,7 @@ class Replication:
         self.offset = self.data_offset = self.written_offset = 0
         self.synced_offset = self.loaded_aof_offset = -1
         self.offset_frozen = self.has_outdated_proof = self.is_enabling_aof = self.is_takeover = False
+        self.aof_failed = False
         self.pinned: Position | None = None
         self.data_generation = self.unpropagated_changes = 0
         self.data, self.divergence, self.formats = DataStatus(), Divergence(), Formats(options)
@@ -126,14 +128,14 @@ class Replication:
         """Whether a restart would lose writes despite `appendfsync always`, as it does until the first AOF
         rewrite after a full sync has ended. With cluster-write-acks, such a node acknowledges no write.
         """
-        if self.has_outdated_proof:
+        if self.has_outdated_proof or self.aof_failed:
             return True
         if self.synced_offset >= 0:
             return False
         options = self._options
         if self.is_enabling_aof and options.cluster_write_acks == AUTO:
             return False  # As in Redis, writes go on. No files are taken for complete meanwhile.
-        return options.appendonly and options.appendfsync == "always"
+        return options.fsyncs_always()
 
     def position(self) -> Position:
         """Returns the replication ID, offset and earlier IDs by which nodes compare their data."""

@@ -645,6 +645,8 @@ class Server:
           extend its TTL.
         - During `starling import`, for the same reason.
         - While a restarted primary may yet be replaced. It would have writes that its successor lacks.
+        - While `appendfsync always` cannot store the deletion. The AOF buffer would keep growing. A script
+          that began earlier may still write, and must find the expired keys deleted.
         """
         now_ms = self.clock.monotonic_ms()
         self.pauses = {why: pause for why, pause in self.pauses.items() if pause[1] > now_ms}
@@ -667,6 +669,7 @@ class Server:
         self._pauses_expiry = self._pauses_expiry and bool(self.pauses)
         deletes = not (is_replica or self._pauses_expiry or self.is_loading or self.import_stage.name)
         deletes = deletes and self.replication.pinned is None
+        deletes = deletes and not (self.replication.aof_failed and self.scripting.running is None)
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()

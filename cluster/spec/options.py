@@ -173,6 +173,9 @@ class ServerOptions(Directives, SearchDirectives):
         """Returns the TLS or plaintext client port, falling back to the other if that one is disabled."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
 
+    def fsyncs_always(self) -> bool:
+        return self.appendonly and self.appendfsync == "always"
+
     def has_standalone_port(self) -> bool:
         return bool(self.standalone_port or self.standalone_tls_port)
 

@@ -11,6 +11,7 @@ import resource
 import shutil
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -100,18 +101,30 @@ def test_a_full_disk_refuses_writes_until_space_is_freed(server: Server) -> None
     assert server.start(*APPENDING).llen("list") == written + 1
 
 
-def test_a_full_disk_stops_the_server_under_appendfsync_always(server: Server) -> None:
-    client = server.start(*APPENDING, "--appendfsync", "always")
-    server.limit(5000)
-    written = fill(client)
-    assert server.node.exit_code() == 1
-    assert (
-        "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..."
-        in server.node.log
-    )
+def test_appendfsync_always_answers_every_client_of_a_full_disk(launch, tmp_path) -> None:
+    """Redis exits instead."""
+    server = Server(launch, STARLING, tmp_path)
+    client = server.start("--appendonly", "yes", "--appendfsync", "always")
+    client.set("other", "stored")
+    server.limit(50_000)
+
+    def push(name: str) -> list[object]:
+        replies: list[object] = []
+        while not any(isinstance(each, ResponseError) for each in replies[-4:]):
+            pipeline = client.pipeline(transaction=False)
+            for _ in range(4):
+                pipeline.rpush(name, PADDING)
+            replies += pipeline.execute(raise_on_error=False)
+        return replies
+
+    with ThreadPoolExecutor(8) as pool:
+        replies = dict(zip("abcdefgh", pool.map(push, "abcdefgh"), strict=True))
+    assert any("could not be stored" in str(each[-1]) for each in replies.values())
+    assert client.get("other") == "stored"
     server.node.kill()
-    # The failed write was not acknowledged, but may be complete in the file.
-    assert server.start(*APPENDING).llen("list") in (written, written + 1)
+    client = server.start("--appendonly", "yes")
+    for name, each in replies.items():
+        assert client.llen(name) == sum(isinstance(reply, int) for reply in each)
 
 
 def test_a_snapshot_on_a_full_disk_keeps_the_old_one(server: Server) -> None:

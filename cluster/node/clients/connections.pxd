@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.engine.ack_requirement cimport AckRequirement
 from starling.cluster.engine.engine cimport Engine
+from starling.cluster.engine.unstored_writes cimport UnstoredWrites
 from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
 from starling.cluster.node.clients.account cimport MemoryAccount
 from starling.cluster.node.clients.addresses cimport format_address
@@ -12,6 +13,7 @@ from starling.cluster.node.clients.requests cimport RequestQueue
 from starling.cluster.node.clients.router cimport RequestRouter
 from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
+from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.context cimport Context
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
@@ -67,6 +69,7 @@ cdef class ClientConnection(WaitingConnection):
     @cython.locals(clock=Clock, began_ns=cython.longlong, context=Context)
     @cython.final
     cdef inline _serve_requests(self)
+    @cython.locals(aof_buffer=AofBuffer, aof_bytes=cython.longlong)
     @cython.final
     cdef inline _serve_until(self, long long ends_ns)
     cdef _reject_input(self, object error)
@@ -78,14 +81,17 @@ cdef class ClientConnection(WaitingConnection):
     cdef _check_cancel(self)
     @cython.locals(context=Context)
     cpdef finish(self, object reply)
-    @cython.locals(began_offset=cython.longlong, need=AckRequirement, size=Py_ssize_t, total=Py_ssize_t)
+    @cython.locals(began_offset=cython.longlong, need=AckRequirement, size=Py_ssize_t, total=Py_ssize_t,
+                   unstored=UnstoredWrites, dependence=cython.int)
     @cython.final
-    cdef inline _add_reply(self, object reply, list argv)
+    cdef inline _add_reply(self, object reply, list argv, long long began_aof_bytes)
     cdef _check_reply(self, Py_ssize_t total_bytes, Py_ssize_t size_bytes)
     cpdef deliver(self, object value)
     cpdef write(self, object data)
     @cython.locals(acks=WriteAcks, now_ms=cython.longlong, was_full=cython.bint)
     cpdef release(self, long long overdue_ms=*)
+    cpdef aof_flushed(self)
+    @cython.locals(replies=ReplyQueue)
     @cython.final
     cdef inline _send_late(self)
     @cython.final

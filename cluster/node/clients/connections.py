@@ -42,7 +42,7 @@ from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExce
 from starling.protocol.resp.types import LATER, NO_REPLY, ErrorReply, Reply
 
 HELD_BYTES_PAUSE: Final = 8 << 20
-"""No request runs while this many bytes of replies wait for replica acks."""
+"""No request runs while this many bytes of replies wait for replica acks or an fsync."""
 UNPARSED_BYTES_PAUSE: Final = 1 << 18
 """How much input is read behind requests that wait."""
 _PAUSED_SHARE: Final = 8
@@ -342,6 +342,7 @@ class ClientConnection(WaitingConnection):
         self._apply(_STOP)
 
     def _serve_until(self, ends_ns: int) -> None:
+        aof_buffer = self._clients.server.aof_buffer
         while self._may_serve():
             argv = self._requests.next()
             if argv is None:
@@ -359,9 +360,10 @@ class ClientConnection(WaitingConnection):
                     self._requests.put_back(argv)
                     return
             self._began_offset = self.session.write_offset
+            aof_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
             reply = self._clients.engine.serve(self.session, argv)
             if reply is not _LATER:
-                self._add_reply(reply, argv)
+                self._add_reply(reply, argv, aof_bytes)
             elif self._began_offset >= 0:
                 self._begin_wait()
                 return
@@ -437,7 +439,7 @@ class ClientConnection(WaitingConnection):
             return
         self._apply(_REPLY)
         context: Context = self.session.context
-        self._add_reply(reply, context.argv)
+        self._add_reply(reply, context.argv, -1)
         replication = clients.server.replication
         if self._replies.held_bytes and not replication.offset_frozen:
             # Only a flush requests acks, and these writes may have had theirs.
@@ -447,7 +449,7 @@ class ClientConnection(WaitingConnection):
 
     # Replies
 
-    def _add_reply(self, reply: Reply, argv: list[bytes]) -> None:
+    def _add_reply(self, reply: Reply, argv: list[bytes], began_aof_bytes: int) -> None:
         clients, session, replies = self._clients, self.session, self._replies
         began_offset, self._began_offset = self._began_offset, -1
         if self._is_limited:
@@ -461,7 +463,16 @@ class ClientConnection(WaitingConnection):
             need = clients.write_acks.requirement_for(session, argv, reply, began_offset, clients.now_ms())
             if need is not None:
                 clients.write_acks.wait(self)
-        size = replies.add(reply, session.protocol, need)
+        unstored, dependence = clients.unstored, 0
+        if (clients.server.aof_buffer.pending or unstored.error) and self._router is None:
+            dependence = unstored.dependence(session, argv, reply, began_aof_bytes)
+            if dependence and unstored.error:
+                reply, need, dependence = unstored.refusal(dependence), None, 0
+            elif dependence and not replies.awaits_aof():
+                unstored.wait(self)
+        size = replies.add(reply, session.protocol, need, dependence)
+        if dependence and is_large(replies.held_bytes):
+            clients.write_acks.wait(self)  # It keeps held replies from causing eviction.
         if clients.server.slot_stats.is_enabled:
             clients.server.slot_stats.add(session.slot, 0, 0, size)
         total = size if replies.pending else replies.ready.size_bytes() - self.account.delayed_bytes
@@ -494,13 +505,23 @@ class ClientConnection(WaitingConnection):
         replies.advance(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), now_ms)
         if not replies.pending:
             acks.forget(self)
+        elif overdue_ms:
+            replies.time_out_acks(overdue_ms)
         self._send_late()
         if was_full:
             self._clients.continue_soon(self)
 
+    def aof_failed(self) -> None:
+        self._replies.aof_failed(self._clients.unstored.refusal)
+
+    def aof_flushed(self) -> None:
+        self._replies.aof_flushed()
+        self.release()
+
     def _send_late(self) -> None:
         # A batch writes the AOF once, before any of its output is sent.
-        if not self._clients.is_in_batch and self._replies.ready.out is not None:
+        replies = self._replies
+        if not self._clients.is_in_batch and (replies.ready.out is not None or replies.awaits_aof()):
             self._clients.host.before_reply()
         self.send()
 

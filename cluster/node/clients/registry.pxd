@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.engine.engine cimport Engine
+from starling.cluster.engine.unstored_writes cimport UnstoredWrites
 from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
 from starling.cluster.node.clients.account cimport MemoryAccount
 from starling.cluster.node.clients.addresses cimport format_address, is_local
@@ -19,6 +20,7 @@ cdef class Clients:
     cdef readonly Server server
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks
+    cdef readonly UnstoredWrites unstored
     cdef readonly Limits limits
     cdef readonly dict connections, ended
     cdef public ClientMemory memory

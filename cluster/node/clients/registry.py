@@ -91,6 +91,7 @@ class Clients:
         self.host = host
         # The compiled build reads these without a lookup by name.
         self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
+        self.unstored = host.engine.executor.unstored
         self.now_ms = host.world.now_ms
         self.before_requests, self.after_requests = host.before_requests, host.after_requests
         self.log_throttled = Throttle(host.log, host.world.now_ms)

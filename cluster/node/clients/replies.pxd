@@ -14,6 +14,8 @@ cdef Py_ssize_t _CHUNK_OVERHEAD_BYTES
 @cython.final
 cdef class Chunk:
     cdef AckRequirement requirement
+    cdef int dependence
+    cdef Py_ssize_t count
     cdef readonly bytearray out
     cdef readonly References references
 
@@ -26,6 +28,7 @@ cdef class ReplyQueue:
     cdef readonly Chunk ready
     cdef Chunk _spare
     cdef readonly list pending
+    cdef list _awaiting_aof
     cdef readonly Py_ssize_t held_bytes, held_reference_bytes, batch_bytes
     cdef int last_type
     cdef bint has_large_message
@@ -35,13 +38,21 @@ cdef class ReplyQueue:
         is_ready=cython.bint, chunk=Chunk, out=bytearray, references=References, builder=ReplyBuilder,
         start=Py_ssize_t, before_bytes=Py_ssize_t, reference_bytes=Py_ssize_t, size=Py_ssize_t,
     )
-    cpdef Py_ssize_t add(self, object reply, int protocol, AckRequirement requirement) except -1
+    cpdef Py_ssize_t add(self, object reply, int protocol, AckRequirement requirement, int dependence=*) except -1
     cdef bint _may_overtake(self, object reply) except -1
     @cython.locals(chunk=Chunk)
-    cdef Chunk _last_chunk(self, AckRequirement requirement)
+    cdef Chunk _last_chunk(self, AckRequirement requirement, int dependence)
+    cpdef bint awaits_aof(self) except -1
+    @cython.locals(chunk=Chunk)
+    cpdef aof_flushed(self)
+    @cython.locals(chunk=Chunk)
+    cpdef aof_failed(self, object refusal)
+    cdef _replace(self, Chunk chunk, bytes error)
     @cython.locals(count=Py_ssize_t, chunk=Chunk, need=AckRequirement)
     cpdef advance(self, long long acknowledged, long long confirmed, long long read_lease_ends_ms, long long now_ms)
     @cython.locals(ready=Chunk)
     cdef _append(self, Chunk chunk)
+    @cython.locals(chunk=Chunk, need=AckRequirement)
+    cpdef time_out_acks(self, long long overdue_ms)
     cdef drop_pending(self)
     cpdef drop_ready(self)

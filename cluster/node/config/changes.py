@@ -106,6 +106,8 @@ class ConfigChanges:
                 host.server.replication.is_enabling_aof = True
             else:
                 host.persistence.aof_rewriter.switch_off()
+        elif name == "appendfsync":
+            host.persistence.aof.publish_error()
         elif name in ("save", "stop-writes-on-bgsave-error"):
             host.persistence.rdb.update_write_refusal()
         elif name == "dir":

@@ -38,6 +38,7 @@ def deliver(clients: Clients, port: StandalonePort | None, wait_ms: int, done: C
     """Runs no more requests, and calls `done` once the clients have their replies, or after `wait_ms`."""
     world, now_ms = clients.host.world, clients.host.world.now_ms()
     clients.is_stopping = True
+    clients.host.before_reply()
     clients.write_acks.abort()
     deadlines_ms: dict[Draining, int] = dict.fromkeys(port.stop() if port else (), now_ms + wait_ms)
     for connection in clients:

@@ -253,7 +253,8 @@ class Shutdown:
         failure = node.persistence.rdb.write()
         if failure is None:
             return None
-        if self._force:
+        # The AOF makes the snapshot unnecessary, unless SHUTDOWN SAVE has asked for one.
+        if self._force or (self._save is None and node.persistence.aof_rewriter.has_acknowledged_writes):
             node.log("warning", "Error trying to save the DB. Exit anyway.")
             return None
         node.log("warning", "Error trying to save the DB, can't exit.")

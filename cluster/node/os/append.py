@@ -64,6 +64,12 @@ class OsAppendFile:
                 self._truncate()
             raise
 
+    def take_back(self, size_bytes: int) -> None:
+        self.size_bytes -= size_bytes
+        self._is_torn = True
+        with contextlib.suppress(OSError):
+            self._truncate()
+
     def _truncate(self) -> None:
         self._calls.ftruncate(self._descriptor, self.size_bytes)
         self._is_torn = False

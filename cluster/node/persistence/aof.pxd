@@ -30,7 +30,8 @@ cdef class AofWriter:
     cdef readonly SavedWrites saved_writes
     cdef dict __dict__
 
-    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, size=Py_ssize_t)
+    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, size=Py_ssize_t,
+                   syncs=cython.bint)
     cpdef flush(self, bint force=*)
     cpdef long long synced_position_offset(self) noexcept
     @cython.locals(policy=str)
@@ -39,7 +40,7 @@ cdef class AofWriter:
     cdef bint _skips_fsync(self) except -1
     cdef list _files_to_sync(self)
     @cython.locals(began_ns=cython.longlong, spent_ns=cython.longlong)
-    cdef _sync_now(self)
+    cdef bint _sync_now(self, Py_ssize_t batch_bytes) except -1
     cdef _mark_synced(self, long long size_bytes, long long offset)
     cdef _record_slow_write(self, long long spent_ns)
     cdef _clear_write_error(self)

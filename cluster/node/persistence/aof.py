@@ -3,10 +3,14 @@
 Durability depends on `appendfsync`:
 
 - `always`: the file is fsynced before the replies are sent, once per batch of requests. If that fails, the
-  process exits, because it must not acknowledge a write that is not on disk.
+  replies become errors (engine/unstored_writes.py).
 - `everysec`: the file is written before the replies are sent, and fsynced once a second on a thread. While an
   fsync is in progress, the write may be postponed for up to 2 seconds.
 - `no`: the file is written, and the operating system decides when to sync it.
+
+After an error, the buffer is kept and retried, and a primary refuses writes. A failed fsync is never just
+repeated, because the kernel may have dropped the pages, and would then report success. Its bytes are written
+again if the buffer still has them all. Otherwise the AOF is rewritten.
 
 During a rewrite, writes go to both the current incremental file and the next one. The old and the new files
 are thus each complete, and no write has to wait while the manifest switches from one set to the other.
@@ -22,6 +26,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
+from starling.cluster.engine.unstored_writes import UnstoredWrites
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
@@ -75,7 +80,14 @@ class AofWriter:
     """
 
     def __init__(
-        self, world: World, log: Log, server: Server, folder: AofFolder, children: ChildTracker, host: AofHost
+        self,
+        world: World,
+        log: Log,
+        server: Server,
+        folder: AofFolder,
+        children: ChildTracker,
+        unstored: UnstoredWrites,
+        host: AofHost,
     ) -> None:
         self._world = world
         self._log = log
@@ -85,7 +97,7 @@ class AofWriter:
         """Each write reads `appendfsync` here, which is cheaper than an attribute, and never outdated."""
         self._loop = server.statistics.loop
         self._faults = None if server.options.enable_debug_command == "no" else server.faults
-        self._aof_buffer = server.aof_buffer
+        self._aof_buffer, self.unstored = server.aof_buffer, unstored
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
         self._rewound = (-1, 0)
@@ -103,8 +115,10 @@ class AofWriter:
         self._write_error = ""
         self._sync_error = ""
         self._retry_ms = self._failed_bytes = 0
+        self.lacks_acknowledged = False
+        """Whether the buffer has failed under another policy than `always`, which may have followed since."""
         self.drop_reason = ""
-        """The write error for which the buffer was dropped. It lasts until a rewrite has all the data."""
+        """The error for which no file has the new writes. It lasts until a rewrite has all the data."""
         self.folder = folder
         self.state = OFF
         self.size_bytes = 0
@@ -177,7 +191,7 @@ class AofWriter:
         if self._next is not None:
             file, self._next.may_be_listed = self._next.file, is_final
         assert file is not None
-        _sync_soon(file, done)
+        _sync_soon(file, lambda failure: done(failure or self._next_error))
 
     def adopt_increment(self) -> None:
         """Continues in the rewrite's incremental file alone, now that the manifest lists it."""
@@ -188,10 +202,11 @@ class AofWriter:
             if self.folder.retained and self._file is not None and self._unsynced_bytes:
                 _sync_soon(self._file, lambda _: None)  # After a power cut, a replica may need its end.
             self._continue_in(adopted.file, adopted.fed_bytes)
-            self.flush()
+            self.flush(force=bool(self._write_error))
+            self._sync_if_always()
         elif self.state == WAITING:
             self.state, self.drop_reason = ON, ""
-            self._publish_error()
+            self.publish_error()
             self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
             self.tick()
             self._host.update_data_proof()
@@ -220,6 +235,7 @@ class AofWriter:
         at which those writes end, counted from the first byte ever buffered.
         """
         aof_buffer = self._aof_buffer
+        self.unstored.list_keys(fed_bytes)
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
         if self._write_error and not aof_buffer.pending:
@@ -242,22 +258,33 @@ class AofWriter:
         self.state = WAITING
         self._aof_buffer.is_open = True  # WAITAOF and slot imports also wait for a scheduled rewrite.
 
+    def base_failed(self, error: str) -> None:
+        """Without a first base file, nothing is stored. So `always` refuses writes until there is one."""
+        if self.state == WAITING and self.always_syncs():
+            self.drop_reason = error
+            self.publish_error()
+
     @property
-    def is_overflowing(self) -> bool:
+    def must_start_over(self) -> bool:
+        """Whether the buffer has grown too large, or `always` can no longer rely on the file."""
         growth_bytes = len(self._aof_buffer.pending) - self._failed_bytes
-        return bool(self._write_error) and growth_bytes > UNWRITTEN_BYTES_MAX
+        return (bool(self._write_error) and growth_bytes > UNWRITTEN_BYTES_MAX) or self._is_distrusted()
+
+    def _is_distrusted(self) -> bool:
+        return bool(self._sync_error) and self.always_syncs()
 
     def drop_buffer(self) -> None:
         """Frees the unwritten writes, and waits for a new base file. The present files are closed, so they
         remain a valid copy of older data.
         """
-        reason, fed_bytes = self._write_error, self._aof_buffer.fed_bytes
+        reason, fed_bytes = self._aof_buffer.error, self._aof_buffer.fed_bytes
         self._log("warning", f"Dropping the AOF buffer: {reason}. The AOF is outdated until it is rewritten.")
+        self.unstored.list_keys(fed_bytes)
         self._close()
         self._discard_buffered(fed_bytes)  # WAITAOF and slot imports wait for positions in the dropped part.
         self.wait_for_base()
         self.drop_reason = reason
-        self._publish_error()
+        self.publish_error()
 
     def flush_and_sync(self) -> None:
         """Writes the AOF buffer and waits for an fsync, as at shutdown. A failure is only logged."""
@@ -270,7 +297,7 @@ class AofWriter:
                 file.sync()
             self._unsynced_bytes = int(bool(self._sync_error))  # The cron's next fsync clears the error.
         except RESOURCE_ERRORS as error:
-            self._aof_buffer.gaps += 1
+            self._aof_buffer.gaps += bool(self._unsynced_bytes or self._syncing or not self.always_syncs())
             self._log("warning", f"Fail to fsync the AOF file: {error_text(error)}")
 
     def stop(self) -> None:
@@ -280,7 +307,7 @@ class AofWriter:
                 self.annotations.append()
             self.flush(force=True)
         self._close()
-        self._publish_error()
+        self.publish_error()
 
     def _close(self) -> None:
         def synced(failure: str) -> None:
@@ -306,7 +333,9 @@ class AofWriter:
     # Writing
 
     def flush(self, force: bool = False) -> None:
-        """Writes the AOF buffer to the file, with `force` even during a background fsync."""
+        """Writes the AOF buffer to the file, with `force` even during a background fsync or right after an
+        error.
+        """
         file, aof_buffer = self._file, self._aof_buffer
         if file is None and self.state == WAITING:
             self._discard_buffered(aof_buffer.fed_bytes)
@@ -324,6 +353,8 @@ class AofWriter:
             increment = self._next  # In compiled code, only this reference outlasts drop_increment().
             if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
                 self._write_next(increment)
+            if aof_buffer.error and not self._may_retry(force=force):
+                return
             file.write(aof_buffer.pending)
         except RESOURCE_ERRORS as error:
             self._write_failed(error)
@@ -334,19 +365,31 @@ class AofWriter:
             if spent_ns >= _LATENCY_NS_MIN:
                 self._record_slow_write(spent_ns)
         size = len(aof_buffer.pending)
+        syncs = self.always_syncs() and not self._skips_fsync()
+        if syncs and not self._sync_now(size):
+            return
         if size <= _REUSED_BYTES_MAX:
             clear(aof_buffer.pending)
         else:  # A cleared buffer would keep a mapping of its own, and fault in new pages for each batch.
             aof_buffer.pending = new_buffer(0)
         aof_buffer.taken_bytes += size
         self._written_bytes, self._written_offset = aof_buffer.taken_bytes, self._server.replication.offset
-        self._unsynced_bytes += size
+        self._unsynced_bytes = 0 if syncs else self._unsynced_bytes + size
         self.size_bytes += size
         if self._write_error:
             self._clear_write_error()
-        self._sync_if_always()
+        if syncs:
+            self._mark_synced(self._written_bytes, self._written_offset)
+        elif self.always_syncs():
+            self._server.replication.synced_offset = -1
         if self.saved_writes is not None:
             self.saved_writes.written()
+
+    def _may_retry(self, *, force: bool) -> bool:
+        """Each attempt may write most of a large buffer before it fails, so not every batch makes one."""
+        self.unstored.list_keys(self._aof_buffer.fed_bytes)
+        is_due = force or not self._write_error or self._world.now_ms() >= self._retry_ms
+        return is_due and not self._is_distrusted()
 
     def _write_next(self, increment: _NextIncrement) -> None:
         """Writes what the next file lacks. It is ahead if the current one has failed. Raises OSError."""
@@ -366,11 +409,11 @@ class AofWriter:
         return policy[0] == "a"  # Compiled code compares a character without a call.
 
     def _sync_if_always(self) -> None:
-        if self.always_syncs():
+        if self._file is not None and self._unsynced_bytes and self.is_healthy and self.always_syncs():
             if self._skips_fsync():
                 self._server.replication.synced_offset = -1
-            else:
-                self._sync_now()
+            elif self._sync_now(0):
+                self._mark_synced(self._written_bytes, self._written_offset)
 
     def _record_slow_write(self, spent_ns: int) -> None:
         """Reports a write to the latency monitor, also under its likely cause."""
@@ -382,7 +425,7 @@ class AofWriter:
         """Clears the write error once the whole buffer has been written."""
         self._log("warning", "AOF write error looks solved, Redis can write again.")
         self._write_error = ""
-        self._publish_error()
+        self.publish_error()
 
     def _is_busy(self) -> bool:
         """Whether to postpone writing the AOF buffer because an `everysec` fsync is still running. The write
@@ -444,39 +487,51 @@ class AofWriter:
             self.flush(force=True)
             return
         reason = error_text(error)
-        if self._options.appendfsync == "always":
-            self._log(
-                "warning",
-                f"Error writing to the AOF file: {reason}. Can't recover from AOF write error when the AOF "
-                "fsync policy is 'always'. Exiting...",
-            )
-            self._world.abort(1)
         self._log_throttled("warning", f"Error writing to the AOF file: {reason}")
         if not self._write_error:
             self._failed_bytes = len(self._aof_buffer.pending)
         self._write_error = reason
+        self.lacks_acknowledged |= not self.always_syncs()
         self._retry_ms = self._world.now_ms() + RETRY_MS
-        self._publish_error()
+        self.base_failed(reason)
+        self.publish_error()
+        self.unstored.list_keys(self._aof_buffer.fed_bytes)
 
-    def _sync_now(self) -> None:
+    def _sync_now(self, batch_bytes: int) -> bool:
+        """Returns whether the fsync succeeded. The buffer still has the last `batch_bytes` of the file."""
         began_ns = self._server.clock.stopwatch_ns()
         try:
             for file in self._files_to_sync():
                 file.sync()
         except RESOURCE_ERRORS as error:
-            self._log(
-                "warning",
-                "Can't persist AOF for fsync error when the AOF fsync policy is 'always': "
-                f"{error_text(error)}. Exiting...",
-            )
-            self._world.abort(1)
+            self._sync_failed(error, batch_bytes)
+            return False
         spent_ns = self._server.clock.stopwatch_ns() - began_ns
         self._loop.aof_ns += spent_ns
         if spent_ns >= _LATENCY_NS_MIN:
             self._server.record_latency("aof-fsync-always", spent_ns)
         self._unsynced_bytes = 0
         self._synced_ms = self._server.clock.monotonic_ms()
-        self._mark_synced(self._written_bytes, self._written_offset)
+        return True
+
+    def _sync_failed(self, error: Exception, batch_bytes: int) -> None:
+        if self._file is not None and batch_bytes:
+            # A restart could otherwise read the batch from the page cache, and append behind a hole.
+            self._file.take_back(batch_bytes)
+        if self._unsynced_bytes or self._syncing or len(self._files_to_sync()) > 1:
+            self._next_error = error_text(error)
+            self._note_gap(error_text(error))
+        else:
+            self._write_failed(error)
+
+    def _note_gap(self, failure: str) -> None:
+        """Records a failed fsync of bytes that have left the buffer."""
+        self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")
+        self._aof_buffer.gaps += 1
+        self._unsynced_bytes += 1
+        self._retry_ms, self._sync_error = self._world.now_ms() + RETRY_MS, failure
+        self.publish_error()
+        self.unstored.doubt_all_keys()
 
     def _mark_synced(self, size_bytes: int, offset: int) -> None:
         """Records an fsync up to these AOF bytes and this replication offset, and wakes WAITAOF clients."""
@@ -487,9 +542,11 @@ class AofWriter:
             self._server.replication.is_enabling_aof = False
             self._server.primary_side.wake_waiters()
 
-    def _publish_error(self) -> None:
+    def publish_error(self) -> None:
         """Makes the server reject writes for as long as there is an AOF write or fsync error."""
-        self._aof_buffer.error = self._write_error or self._sync_error or self.drop_reason
+        error = self._aof_buffer.error = self._write_error or self._sync_error or self.drop_reason
+        self.lacks_acknowledged &= bool(error)
+        self.unstored.set_error(error if self.always_syncs() else "")
 
     # Cron
 
@@ -501,8 +558,7 @@ class AofWriter:
             self.backlog.trim()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
-        if self._file is not None and self._unsynced_bytes and self.is_healthy:
-            self._sync_if_always()  # They were written while a child ran, or under another policy.
+        self._sync_if_always()  # Bytes may have been written while a child ran, or under another policy.
         if (
             self._file is not None
             and self._unsynced_bytes
@@ -547,19 +603,16 @@ class AofWriter:
             _sync_soon(file, partial(ended, file))
 
     def _synced(self, failure: str, written: tuple[int, int]) -> None:
-        if not failure:
+        if failure:
+            self._note_gap(failure)
+        elif not self._is_distrusted():
             if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
                 self._mark_synced(written[0], written[1])
             self._server.replication.links.acknowledge_stream()
             self._host.aof_synced()
-        if failure:
-            self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")
-            self._aof_buffer.gaps += 1  # The kernel may drop the pages, and let the next fsync succeed.
-            self._unsynced_bytes += 1
-            self._retry_ms = self._world.now_ms() + RETRY_MS
-        if failure != self._sync_error:
-            self._sync_error = failure
-            self._publish_error()
+            if self._sync_error:
+                self._sync_error = ""
+                self.publish_error()
         if self._postponed_since_ms is not None:
             self.flush()
 

@@ -99,6 +99,12 @@ class AofRewriter:
         """Whether the AOF may lack writes until it is rewritten."""
         return self._aof.state == ON and self._server.aof_buffer.gaps != self._repaired_gaps
 
+    @property
+    def has_acknowledged_writes(self) -> bool:
+        """Whether every write that this node has acknowledged is in the AOF, however the disk has failed."""
+        aof = self._aof
+        return aof.matches_memory and aof.syncs_every_write and not (self.has_gaps or aof.lacks_acknowledged)
+
     # Startup
 
     def write_first_base(self) -> None:
@@ -342,6 +348,7 @@ class AofRewriter:
         self.last_ok, self._last_error = False, error
         self._failed_attempts += 1
         self._aof.backlog.free_disk()
+        self._aof.base_failed(error)
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
         if self._aof.state == WAITING and (self._options.cluster_enabled or self._aof.drop_reason):
@@ -370,10 +377,14 @@ class AofRewriter:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
         # This must run in the parent, because what a saving child notes is lost when it exits.
         self._note_changes()
-        if self._aof.is_overflowing:
+        if self._aof.must_start_over:
+            is_repeat = bool(self._aof.drop_reason)
             self._cancel()
             self._aof.drop_buffer()
-            self.is_scheduled, self._limited_until_ms = True, 0
+            self.is_scheduled, self._limited_until_ms = (
+                True,
+                self._world.now_ms() + URGENT_RETRY_MS * is_repeat,
+            )
         if self._aof.state != ON and not (self.is_scheduled or self._folder.has_released_files):
             return
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:

@@ -516,7 +516,9 @@ class RdbPersistence:
         if not (self.is_scheduled or self._server.dirty or self._server.save_failed) or not self._may_fork():
             return
         # Only a save shows that a sick node has recovered, and no save point may ever be reached.
-        if self.is_scheduled or (self._server.save_failed and self._options.cluster_sick_failover):
+        options = self._options
+        recovers = options.cluster_sick_failover or options.fsyncs_always()
+        if self.is_scheduled or (self._server.save_failed and recovers):
             self.save_in_background()
             return
         if not self._server.dirty:

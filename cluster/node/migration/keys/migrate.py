@@ -28,6 +28,7 @@ from typing import Final, Protocol
 import hiredis
 
 from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.unstored_writes import WRITE_NOT_STORED
 from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
@@ -50,9 +51,9 @@ SYNC_WAIT_MS = 1
 PAUSED_RETRY_MS = 10
 FAILOVER_WAIT_MS = 1000
 """How long a MIGRATE with a silent target may hold up a CLUSTER FAILOVER."""
-UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What")
+UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What", WRITE_NOT_STORED)
 """The error prefixes with which a MIGRATE target reports that it executed RESTORE, but that its replicas did
-not confirm it in time.
+not confirm it in time, or that its disk did not take it.
 """
 REFUSED = "Connection refused"
 _NOTHING: Final = object()

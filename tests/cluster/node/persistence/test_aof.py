@@ -76,18 +76,6 @@ def test_writes_are_refused_until_the_file_can_be_written_again(monkeypatch: pyt
     assert single.disk.contents[INCREMENT].count(SET) == 2
 
 
-@pytest.mark.parametrize("operation", ["write", "sync"])
-def test_always_exits_instead_of_acknowledging_on_a_disk_error(
-    operation: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    single = aof_node(appendfsync="always")
-    raw = single.connect()
-    broken(monkeypatch, operation)
-    assert raw.send(SET) == b""
-    assert single.world.exit_code == 1
-    assert single.logged("Exiting...")
-
-
 def test_a_failed_background_fsync_rejects_writes(monkeypatch: pytest.MonkeyPatch) -> None:
     single = aof_node()
     raw = single.connect()
