@@ -86,6 +86,8 @@ class Settings:
     - `secret`: returns that many secure random bytes. Without it, as in simulations, keys are predictable.
     - `replicates_by_tls`: replicas connect to their primary's TLS port.
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
+    - `disk_failover`: a primary whose disk fails hands over. That is so with cluster-sick-failover, and with
+      `appendfsync always`.
     - `write_acks`: the value of cluster-write-acks that is in effect. For `auto`, that is 0 until the whole
       cluster allows it (failover/write_acks/auto_switch.py), and then AUTO.
     """
@@ -100,6 +102,7 @@ class Settings:
     replica_priority: int = DEFAULT_PRIORITY
     fast_failover: bool = False
     sick_failover: bool = False
+    disk_failover: bool = False
     write_acks: int = 0
     wants_auto_acks: bool = False
     allows_auto_acks: bool = False

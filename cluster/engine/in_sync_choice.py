@@ -8,6 +8,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.peers import Peer
 from starling.cluster.engine.replica_progress import ReplicaProgress
+from starling.protocol.gossip.health import NodeHealth
 
 
 @dataclass(slots=True, kw_only=True)
@@ -68,8 +69,10 @@ class InSyncChoice:
         return members
 
     def _shard(self) -> list[Peer]:
+        """Returns the other members of the shard, without those whose AOF keeps them from joining the set."""
         members = self.core.members
-        return [each for each in members.others if members.same_shard(each, members.me)]
+        shard = (each for each in members.others if members.same_shard(each, members.me))
+        return [each for each in shard if each.health is not NodeHealth.AOF_FAILED]
 
     def _should_stop_waiting(self) -> bool:
         """Returns whether a new primary gives up waiting for as many synced replicas as are required: once

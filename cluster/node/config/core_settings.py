@@ -19,6 +19,7 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.set_write_acks(options.cluster_write_acks)
     settings.migration_barrier = options.cluster_migration_barrier
     settings.sick_failover = options.cluster_sick_failover
+    settings.disk_failover = options.cluster_sick_failover or options.fsyncs_always()
     if options.cluster_unsharded:  # Redis Cluster ignores the priority.
         settings.replica_priority = options.replica_priority
     settings.replica_no_failover = options.cluster_replica_no_failover or not settings.replica_priority

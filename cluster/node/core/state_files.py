@@ -140,16 +140,17 @@ class StateFiles:
 
     def _save_failed(self, error: Exception) -> None:
         """A node that cannot save its vote must not send it. After a disk error it exits, as Redis does. It
-        retries instead after a shortage of descriptors or memory, and with cluster-sick-failover, so that it
-        can hand over, report the cause and recover. It also retries saves that Redis would not make: a disk
-        check, and the withdrawal of a proof when the AOF is turned off as the remedy for a failing disk.
+        retries instead after a shortage of descriptors or memory, and with cluster-sick-failover or
+        `appendfsync always`, so that it can hand over, report the cause and recover. It also retries saves
+        that Redis would not make: a disk check, and the withdrawal of a proof when the AOF is turned off as
+        the remedy for a failing disk.
         """
         is_first, self.error = not self.error, error_text(error)
         text = f"Could not write {self._name}: {self.error}"
         core, on_disk = self._core, self._on_disk
         is_withdrawal = on_disk and on_disk.proof not in (None, core.local_copy.saved_data)
         is_extra = is_withdrawal or any(isinstance(each.message, DiskChecked) for _, each in self._held)
-        may_go_on = self.writer.is_durable or is_extra or (on_disk and core.settings.sick_failover)
+        may_go_on = self.writer.is_durable or is_extra or (on_disk and core.settings.disk_failover)
         if not (is_shortage(error) or (may_go_on and isinstance(error, OSError))):
             self._host.log("warning", text)
             self._host.fatal("Fatal: can't update cluster config file.")

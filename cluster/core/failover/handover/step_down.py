@@ -2,8 +2,9 @@
 
 It does so if it is sick (cluster-sick-failover), or if it has just won an election against a preferred
 replica (ranking.py). Even without that directive, it does so once its votes and slot claims have waited a
-node timeout for nodes.conf, or its save has failed: Redis would block or exit, and be failed over. It also
-does so if it builds the search indexes of its data, as after a quick restart, and a replica has them built.
+node timeout for nodes.conf, if that save has failed, or if its disk fails under `appendfsync always`: Redis
+would block or exit, and be failed over. It also does so if it builds the search indexes of its data, as after
+a quick restart, and a replica has them built.
 
 Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
@@ -127,9 +128,11 @@ class StepDown:
         return max(self._env.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
 
     def _is_unfit(self) -> bool:
-        return self._me.health.is_sick and (
-            self._env.settings.sick_failover or self._has_save_failed or self._is_config_stalled()
+        health, settings = self._me.health, self._env.settings
+        hands_over = settings.sick_failover or (
+            settings.disk_failover and health is not NodeHealth.SCRIPT_STUCK
         )
+        return health.is_sick and (hands_over or self._has_save_failed or self._is_config_stalled())
 
     def _lacks_indexes(self) -> bool:
         return 0 < self._loading_since_ms <= self._env.now_ms - INDEX_GRACE_MS

@@ -18,6 +18,7 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,
     InSync,
@@ -263,7 +264,9 @@ class InSyncSets:
             (self._me.node_id,),
         ):
             return ""
-        return record.primary_id if self._members.get(record.primary_id) is not None else ""
+        peer = self._members.get(record.primary_id)
+        # A primary whose AOF has failed has sent us writes that a restart would take from it.
+        return record.primary_id if peer is not None and peer.health is not NodeHealth.AOF_FAILED else ""
 
     # After a restart (restart.py)
 
