@@ -102,7 +102,9 @@ class AofRewriter:
     @property
     def has_acknowledged_writes(self) -> bool:
         """Whether every write that this node has acknowledged is in the AOF, however the disk has failed."""
-        aof = self._aof
+        aof, replication = self._aof, self._server.replication
+        if replication.primary is not None and replication.aof_failed:
+            return True  # It has acknowledged nothing since, even if it has dropped its buffer.
         return aof.matches_memory and aof.syncs_every_write and not (self.has_gaps or aof.lacks_acknowledged)
 
     # Startup

@@ -98,7 +98,8 @@ def test_a_replica_leaves_the_in_sync_set(fault):
     assert_recovers(cluster)
 
 
-def test_a_replica_keeps_a_bounded_buffer(monkeypatch):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_replica_keeps_a_bounded_buffer(restarts, monkeypatch):
     monkeypatch.setattr(aof, "UNWRITTEN_BYTES_MAX", 20_000)
     cluster = running()
     cluster.replica.disk.fault = "full"
@@ -107,6 +108,10 @@ def test_a_replica_keeps_a_bounded_buffer(monkeypatch):
         cluster.run(100)
         assert len(cluster.replica.node.server.aof_buffer.pending) < 40_000
     assert not is_in_sync(cluster, cluster.replica)
+    if restarts:
+        cluster.send(cluster.replica.host, "SHUTDOWN")
+        cluster.until(lambda: not cluster.replica.world.alive, 2000)
+        cluster.replica.start()
     assert_recovers(cluster)
 
 
