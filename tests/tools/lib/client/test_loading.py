@@ -76,7 +76,8 @@ def test_tools_wait_for_a_real_node(
     port = free_port()
     where = f"{HOST}:{port}"
     options = ("--cluster-enabled", "yes", "--enable-debug-command", "yes", "--key-load-delay", "25000")
-    arguments = ("--port", str(port), "--bind", HOST, "--save", "60 1", *options)
+    # DEBUG POPULATE bypasses the AOF.
+    arguments = ("--port", str(port), "--bind", HOST, "--save", "60 1", "--appendonly", "no", *options)
     node = start(*arguments)
     node.wait_for("Ready to accept connections")
 
