@@ -77,7 +77,10 @@ class File:
         if kind == "torn":
             first = 0 if self._overwritten else shortest
             at = rng.choice((first, rng.randint(first, size)))
-            return padded[-1][:at] + rng.choice(padded[:-1])[at:]
+            older = rng.choice(padded[:-1])
+            if any(older[at:]):  # A disk writes whole sectors, so older data cannot resume inside one.
+                at -= at % SECTOR_BYTES
+            return padded[-1][:at] + older[at:]
         return b"".join(rng.choice(padded)[at : at + SECTOR_BYTES] for at in range(0, size, SECTOR_BYTES))
 
 
