@@ -15,7 +15,7 @@ cdef class Annotation:
 
 @cython.final
 cdef class AofReader:
-    cdef readonly long long position
+    cdef readonly long long position, length_offset, length_record
     cdef bytearray _buffer
     cdef list _parsed, _args
     cdef object _large

@@ -71,6 +71,10 @@ class AofReader:
     def __init__(self, position: int = 0) -> None:
         """`position` is the file offset of the first byte that will be fed."""
         self.position = position
+        self.length_offset = self.length_record = 0
+        """The file offsets of the last `$<length>` line that the general parser has read, and of its command.
+        That parser gets each command that is incomplete, or has a line that begins with `#`.
+        """
         self._buffer = bytearray()
         self._at = 0
         self._wanted_bytes = 0
@@ -155,6 +159,9 @@ class AofReader:
                 return None
             size, begin = header
             end = begin + size
+            if self._large is None:
+                self.length_offset = self.position + at - start + self._moved_bytes
+                self.length_record = self.position
             if size > _BUFFERED_ARGUMENT_BYTES_MAX:
                 if not self._move_out(begin, size):
                     return None

@@ -20,6 +20,7 @@ HISTORY: Final = "h"
 LINE_BYTES_MAX: Final = 1024
 
 _QUOTED_NAME: Final = re.compile(rb'^file "(?:[^"\\]|\\.){0,1024}" seq ', re.MULTILINE)
+_FILE_NAME: Final = re.compile(r".+\.([0-9]{1,18})\.(?:(base\.(?:rdb|aof))|incr\.aof)", re.DOTALL)
 _ESCAPES: Final = {code: f"\\x{code:02x}" for code in (*range(0x20), 0x7F)} | {
     ord(character): f"\\{letter}" for character, letter in zip('\n\r\t\a\b\\"', 'nrtab\\"', strict=True)
 }
@@ -110,7 +111,7 @@ def parse_manifest(data: bytes) -> Manifest:
         raise CorruptManifest("Found an empty AOF manifest")
     manifest = Manifest()
     for number, line in enumerate(BytesIO(_QUOTED_NAME.sub(_escape_newlines, data)), 1):
-        if line.startswith(b"#"):
+        if line.startswith(b"#") and not line.startswith(b"#ile "):  # That is an entry with a changed byte.
             continue
         text = line.strip(b" \t\r\n")
         try:
@@ -119,6 +120,8 @@ def parse_manifest(data: bytes) -> Manifest:
             _add(manifest, _file(text))
         except CorruptManifest as error:
             raise CorruptManifest(error.reason, number, text) from None
+    if manifest.base is None and any(".base." in each.name for each in manifest.history):
+        raise CorruptManifest("The base file is listed as history")
     return manifest
 
 
@@ -135,11 +138,17 @@ def _file(text: bytes) -> AofFile:
     name = fields.get(b"file", b"").decode("utf-8", "surrogateescape")
     sequence = parse_integer(fields.get(b"seq", b"")) or 0
     kind = fields.get(b"type", b"")[:1].decode("latin-1")
-    if "/" in name or "\\" in name:
+    if "/" in name or "\0" in name or "\\" in name:
         raise CorruptManifest("File can't be a path, just a filename")
-    if not name or not sequence or not kind:
+    if not name or not sequence or not kind or 2 * len(fields) < len(tokens):
         raise CorruptManifest("Invalid AOF manifest file format")
     return AofFile(name, sequence, kind)
+
+
+def file_named(name: str) -> AofFile | None:
+    """Returns the entry that belongs to a file name, if Manifest makes such names."""
+    match = _FILE_NAME.fullmatch(name)
+    return AofFile(name, int(match[1]), BASE if match[2] else INCREMENT) if match else None
 
 
 def _add(manifest: Manifest, found: AofFile) -> None:
@@ -157,6 +166,9 @@ def _add(manifest: Manifest, found: AofFile) -> None:
         manifest.increment_sequence = found.sequence
     else:
         raise CorruptManifest("Unknown AOF file type")
+    # With a wrong number or type, a rewrite could reuse the name of a file that it then deletes.
+    if found.kind != HISTORY and file_named(found.name) not in (None, found):
+        raise CorruptManifest("The file's name does not match its sequence number or type")
 
 
 def _quoted(name: str) -> str:

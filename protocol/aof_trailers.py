@@ -1,4 +1,4 @@
-"""The trailers that end each batch of writes in the AOF of a node that replicates. A full one is:
+"""The lines that end each batch of writes in the AOF. On a node that replicates, a full trailer is:
 
     #SUM:<batch bytes> <offset> <idle bytes> <database> <delta>[ <checkpoint>] <checksum>
 
@@ -21,6 +21,9 @@ offset. The checksum has six digits of base 64, from `?` to `~`. The first short
 For example, `#c41g1A~kPx_` says that the stream has the batch's 41 bytes and one GETACK. A full trailer ends
 the run at a checkpoint, and for any unusual batch, such as one that changes the database.
 
+A batch that has no replication offset ends with a plain checksum, which is a short trailer without a delta.
+Redis and release 1.4 skip it like any annotation that they do not know.
+
 In files of releases 1.3 and 1.4, UNTRACKED follows the header of a run, and means nothing there. The full
 trailer after such a run counts it in its batch, and its delta begins with `f0s<run bytes>`.
 """
@@ -33,12 +36,16 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from starling.protocol.aof_delta import measure
+from starling.protocol.aof_primitives import add_short_trailer
+from starling.protocol.integers import parse_integer
 from starling.protocol.position import Position, parse_position
 
 UNTRACKED: Final = b"#UNTRACKED\r\n"
 """Says that the data no longer matches a replication offset, so that batches have no trailers from here."""
 BATCH: Final = b"#BATCH\r\n"
 """Precedes a batch that may begin with SELECT, as does whatever Redis or an earlier release appends."""
+REPAIRED: Final = b"#REPAIRED\r\n"
+"""Precedes the checksum with which `starling check-aof --fix` accepts all that comes before."""
 SEED_FIELD: Final = b"aof-checksum-seed"
 """The auxiliary field in which an RDB base file has the initial value of the checksum."""
 SEED_LINE: Final = re.compile(rb"#SEED:([0-9a-f]{8})\r\n\Z")
@@ -47,6 +54,8 @@ TRAILER: Final = re.compile(
     rb"#(?:SUM:(N) (N) (N) (N) (?:f0s(N))?([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+) ([^ #]+))?"
     rb" (?P<hex>[0-9a-f]{8})|(?P<short>(?:[cspgf]N)+)(?P<crc>[?-B][?-~]{5}))\r\n".replace(b"N", rb"\d{1,18}")
 )
+CHECKSUM: Final = re.compile(TRAILER.pattern.replace(rb"{1,18})+)(?P<crc>", rb"{1,18})*)(?P<crc>"))
+"""A trailer or a plain checksum."""
 RUN: Final = re.compile(rb"#RUN:(\d{1,18}) (\d{1,18}) ([01])\r\n")
 _DELTA: Final = b"#DELTA:"
 _DELTA_LINE_BYTES: Final = 1000
@@ -119,13 +128,26 @@ def parse_trailer(tail: bytes, end: int) -> Trailer | None:
 
 
 def crc_after(trailer: re.Match[bytes]) -> int:
-    """Returns the CRC of an intact file up to the end of a match of TRAILER."""
+    """Returns the CRC of an intact file up to the end of a match of TRAILER or CHECKSUM."""
     if digits := trailer["hex"]:
         return crc32(digits + b"\r\n", int(digits, 16))
     checksum = 0
     for digit in trailer["crc"]:
         checksum = checksum * 64 + digit - ord("?")
     return crc32(trailer["crc"] + b"\r\n", checksum)
+
+
+def checksum_line(crc: int) -> bytes:
+    """Returns the plain checksum that follows bytes with this CRC."""
+    line = bytearray()
+    add_short_trailer(line, 0, bytearray(), crc)
+    return bytes(line)
+
+
+def crc_after_rdb(seed_field: bytes, rdb_checksum: bytes) -> int:
+    """Returns the initial value of the checksum, from an RDB's SEED_FIELD or else its last eight bytes."""
+    seed = parse_integer(seed_field)
+    return (crc32(rdb_checksum) if seed is None else seed) & 0xFFFFFFFF
 
 
 def run_header(offset: int, database: int, *, is_primary: bool) -> bytes:
@@ -149,5 +171,8 @@ def with_seed(commands: Iterable[bytes], seed: int) -> Iterator[bytes]:
     for part in commands:
         crc = crc32(part, crc)
         yield part
+    if crc:  # A base file without data stays empty.
+        yield (line := checksum_line(crc))
+        crc = crc32(line, crc)
     if crc != seed:
         yield b"#SEED:%08x\r\n" % (crc ^ seed)

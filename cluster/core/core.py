@@ -378,6 +378,11 @@ class Core:
         """
         return self._components.restart.loaded
 
+    @property
+    def is_loaded_data_forced(self) -> bool:
+        """Whether CLUSTER FAILOVER TAKEOVER has made this restarted primary serve what it loaded."""
+        return self._components.restart.is_overruled
+
     def failure_reports(self, node_id: str) -> int:
         """Returns the number of other primaries that currently report a member as failing."""
         return self._components.suspicion.failure_reports(node_id)

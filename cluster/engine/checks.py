@@ -19,7 +19,7 @@ from starling.cluster.server.scripting import busy_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.errors import LOADING
-from starling.protocol.data_state import DISCARDED, DataState
+from starling.protocol.data_state import DAMAGED, DISCARDED, DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -400,9 +400,10 @@ def check_loading(server: Server, request: Request) -> Reply:
 
 
 def check_data_usable(server: Server, request: Request) -> Reply:
-    """Keeps clients from taking dropped data for an empty data set, and from seeing half of a script."""
+    """Keeps clients from taking dropped data for an empty data set, and from seeing torn or damaged data."""
     replication = server.replication
-    if replication.data.state in DISCARDED:  # The property would run interpreted code.
+    state = replication.data.state  # Its properties would run interpreted code.
+    if state in DISCARDED or (state is DAMAGED and replication.primary is not None):
         uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
         return NO_USABLE_DATA if uses_data else PASS
     return check_has_data(server, request) if replication.data.is_stale else PASS

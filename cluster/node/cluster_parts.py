@@ -151,7 +151,10 @@ class ClusterParts:
             self.core.execute(now_ms(), MarksLoaded())
         if server.is_sharded:  # An unsharded node must not claim or import single slots.
             self.core.execute(now_ms(), KeysLoaded(server.filled_slots()))
-        loaded = self.data_proof.verify(describe_data(server), self._data_set.file_state)
+        files = self._data_set
+        loaded = self.data_proof.verify(
+            describe_data(server), files.file_state, is_repaired=files.is_repaired
+        )
         self.core.execute(now_ms(), loaded)
 
     def stop(self, *, saves: bool) -> None:

@@ -249,6 +249,10 @@ class ServerNode:
         self.persistence.data_set.resume_history()
         if (cluster := self.cluster) is not None:
             cluster.report_loaded_data()
+            is_alone = cluster.core.local_copy.acts_as_primary
+            if is_alone and (refusal := self.persistence.data_set.refusal_to_serve(is_forced=False)):
+                self._started(on_loaded, LoadError(refusal))
+                return
             self._loaded_changes = self.server.dirty, self.persistence.rdb.last_save_ms
             cluster.driver.data_loaded()
             cluster.core_host.serving_changed()
@@ -323,7 +327,10 @@ class ServerNode:
 
     def data_replaced(self) -> None:
         """Restarts the AOF after a full sync has replaced the dataset."""
-        if self.core is not None and self.core.local_copy.saved_data == DAMAGED_FILES:
+        annotations = self.persistence.aof.annotations
+        was_damaged = self.core is not None and self.core.local_copy.saved_data == DAMAGED_FILES
+        if annotations.is_frozen or was_damaged:
+            annotations.is_frozen = False
             # The files may have been edited on purpose, or have later writes than any other copy.
             folder = self.persistence.aof.folder
             folder.must_keep = bool(folder.manifest.files)
@@ -435,6 +442,10 @@ class ServerNode:
         self.options.replicaof = primary
         if primary is None:
             self.replicas.stop()
+            # Outside cluster mode, Sentinel promotes replicas without an operator.
+            if refusal := self.persistence.data_set.refusal_to_serve(is_forced=self.core is not None):
+                self.fatal(refusal)
+                return
         else:
             if self.core is not None:
                 self.server.replica_side.node_id = self.core.me.node_id

@@ -1,4 +1,4 @@
-"""The short trailers in the AOF of real cluster nodes: their size, and a return to the latest release."""
+"""The checksums in the AOF of real nodes: their size, and a return to the latest release."""
 
 from __future__ import annotations
 
@@ -125,3 +125,19 @@ def test_a_replica_returns_to_the_latest_release_with_a_partial_resync(launch):
     replica.start()
     replica.catch_up(primary)
     assert (primary.info("stats", "sync_full"), replica.run("READONLY", "GET n")) == ("1", b"$2\r\n41\r\n")
+
+
+def test_a_standalone_aof_is_small_and_other_servers_continue_it(launch):
+    redis, node = launch(REDIS_7_0, *AOF), launch(STARLING, *AOF)
+    for shape in SHAPES:
+        (theirs,), (ours,) = bytes_per_write([redis], shape), bytes_per_write([node], shape)
+        print(shape, ours, theirs)
+        assert theirs < ours <= 1.4 * theirs
+    ours = node.command
+    for count, command in enumerate((redis.command, ours, releases.node_command(), ours), 1):
+        node.kill()
+        node.command = command
+        node.start()
+        assert node.do("INCR", "starts") == b":%d\r\n" % count
+        assert node.do("EXISTS", "user:000999") == b":1\r\n"
+    assert "Wrong AOF checksum" not in node.log

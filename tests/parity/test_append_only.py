@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import re
 from pathlib import Path
 
 import pytest
@@ -107,7 +108,7 @@ def test_function_libraries_survive_a_rewrite(preamble: str, tmp_path: Path) -> 
     for name, data in single.disk.contents.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_bytes(data)
-    assert not single.disk.contents[f"{FOLDER}/appendonly.aof.2.incr.aof"]
+    assert b"*" not in single.disk.contents[f"{FOLDER}/appendonly.aof.2.incr.aof"]
     with Oracle(tmp_path, appendonly=True) as server:
         assert server.raw("FCALL", "one", 0) == b":1\r\n"
 
@@ -171,4 +172,4 @@ def test_published_messages_are_not_written_to_the_aof(launch: Launch) -> None:
         server.kill()
         written.append((server.folder / FOLDER / "appendonly.aof.1.incr.aof").read_bytes())
     assert b"PUBLISH" not in written[1].upper()
-    assert written[0] == written[1]
+    assert written[0] == re.sub(rb"#.*\r\n", b"", written[1])

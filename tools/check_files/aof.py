@@ -3,21 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from zlib import crc32
 
-from starling.cluster.node.os.system import sync_file
-from starling.protocol.aof import ANNOTATION_BYTES_MAX, Annotation, AofReader, CorruptAof
-from starling.protocol.aof_manifest import CorruptManifest, Manifest, parse_manifest
-from starling.protocol.aof_trailers import parse_trailer
+from starling.cluster.node.os.file_calls import OsFileCalls
+from starling.protocol.aof import Annotation, AofReader, CorruptAof
+from starling.protocol.aof_check import Edit, Verdict, cut_names, examine, finish
+from starling.protocol.aof_manifest import CorruptManifest, Manifest, file_named, parse_manifest
+from starling.protocol.aof_trailers import CHECKSUM, REPAIRED, checksum_line, crc_after, crc_after_rdb
 from starling.protocol.rdb.errors import UnsupportedFile
 from starling.protocol.rdb.versions import MAGICS
-from starling.tools.check_files.rdb import Report, check_rdb
+from starling.tools.check_files.aof_listing import (
+    MANIFEST_SUFFIX,
+    bytes_of,
+    increment_after,
+    rebuilt_manifest,
+)
+from starling.tools.check_files.aof_repair import Draft, repair_step, restore_rdb_byte
+from starling.tools.check_files.rdb import RdbFindings, Report, check_rdb
+from starling.tools.lib.files.durable import write_file
 
-PART_BYTES = 4 << 20
-MANIFEST_SUFFIX = ".manifest"
+_RDB_CHECKSUM_BYTES = 8
+_USE_FIX = "is not valid. Use the --fix option to try fixing it."
 Confirm = Callable[[str], bool]
 
 
@@ -26,27 +35,10 @@ class CheckFailed(Exception):
 
 
 @dataclass
-class AofFindings:
-    """The result of scanning one AOF file.
-
-    The first `good_bytes` of `size_bytes` can be loaded, and `error` describes the problem after them.
-    `cut_at` is the offset at which --truncate-to-timestamp cuts the file, if it has later records.
-    `has_earlier` says whether data or a timestamp precedes it. Other annotations say nothing about the time.
-    """
-
-    size_bytes: int
-    good_bytes: int
-    error: str = ""
-    cut_at: int | None = None
-    has_earlier: bool = False
-    ends_with_annotation: bool = False
-
-
-@dataclass
 class Checker:
-    """Checks an AOF, and optionally truncates it.
+    """Checks an AOF, and optionally changes it. Bytes that it replaces or removes are kept in another file.
 
-    With `fix`, a damaged tail of the last file is truncated if the `confirm` callback returns true. With
+    With `fix`, each damaged file is repaired (aof_repair.py) if the `confirm` callback returns true. With
     `until_s`, everything written after that Unix time is truncated.
     """
 
@@ -55,33 +47,50 @@ class Checker:
     now_ms: int
     fix: bool = False
     until_s: int | None = None
-    _in_multi: bool = field(default=False, init=False)
     _reached_s: int = field(default=0, init=False)
     """The time of the last snapshot or timestamp in the part that is kept."""
 
     def check(self, path: Path) -> None:
         """Checks an AOF file, a manifest or a manifest's directory. Raises CheckFailed or OSError."""
-        if path.is_dir():
-            path = _manifest_in(path)
+        path = _manifest_in(path) if path.is_dir() else _manifest_of(path) or path
         if path.name.endswith(MANIFEST_SUFFIX) or _begins_with(path, b"file "):
             self._check_folder(path)
             return
         self.report("Start checking Old-Style AOF")
-        self._check_file(path, "AOF", is_last=True)
+        self._check_file(path, "AOF", None, is_last=True)
+
+    # The manifest
 
     def _check_folder(self, path: Path) -> None:
         self.report("Start checking Multi Part AOF")
         try:
-            manifest = parse_manifest(path.read_bytes())
-        except CorruptManifest as error:
-            where = f" at line {error.line}" if error.line else ""
-            raise CheckFailed(f"{path.name}: {error.reason}{where}") from error
-        if not manifest.files:
-            raise CheckFailed(f"{path.name}: names no file with data")
-        self._check_files(path.parent, manifest)
+            manifest = _read_manifest(path)
+        except CheckFailed as failure:
+            manifest = self._rebuild(path, str(failure))
+        crc = self._check_files(path.parent, manifest)
+        if not manifest.increments and (unlisted := increment_after(path, crc)):
+            self._check_files(path.parent, self._rebuild(path, f"{path.name}: does not list {unlisted.name}"))
         self.report("All AOF files and manifest are valid")
 
-    def _check_files(self, folder: Path, manifest: Manifest) -> None:
+    def _rebuild(self, path: Path, fault: str) -> Manifest:
+        if not self.fix or not (manifest := rebuilt_manifest(path, self._crc_after_base)).files:
+            raise CheckFailed(fault)
+        self.report(fault)
+        self._ask(f"write a new {path.name}, which lists {', '.join(each.name for each in manifest.files)}")
+        kept = next(each for each in map(Path, cut_names(str(path))) if not each.exists())
+        mode = path.stat().st_mode & 0o777
+        write_file(kept, path.read_bytes(), mode)
+        write_file(path, manifest.encode(), mode)
+        self.report(f"The previous manifest is kept as {kept.name}")
+        return manifest
+
+    def _crc_after_base(self, path: Path) -> int:
+        rdb = check_rdb(path, self.now_ms, lambda _: None, allow_trailing_data=True)
+        start, crc = (0, 0) if rdb.error else (rdb.end, _crc_after_rdb(path, rdb))
+        return finish(examine(bytes_of(path), start, crc)).crc
+
+    def _check_files(self, folder: Path, manifest: Manifest) -> int:
+        crc = 0
         for file in manifest.files:
             what = "INCR AOF"
             if file is manifest.base:
@@ -90,132 +99,175 @@ class Checker:
                 what = "BASE AOF"
             elif file is manifest.increments[0]:
                 self.report("Start to check INCR files.")
-            self._check_file(folder / file.name, what, is_last=file is manifest.files[-1])
+            crc = self._check_file(folder / file.name, what, crc, is_last=file is manifest.files[-1])
+        return crc
 
-    def _check_file(self, path: Path, what: str, *, is_last: bool) -> None:
-        found = self._examine(path)
-        if is_last and self._begins_too_late(found):
-            raise CheckFailed(f"AOF {path.name} has nothing before timestamp {self.until_s}, aborting...")
-        if not found.size_bytes:
+    # One file
+
+    def _check_file(self, path: Path, what: str, crc: int | None, *, is_last: bool) -> int:
+        """Takes the checksum before the file, if that is known, and returns the one after it."""
+        start, size = 0, path.stat().st_size
+        if _begins_with(path, *MAGICS) or (
+            size and path.name.endswith(".base.rdb") and self._restore_rdb(path)
+        ):
+            start, crc = self._check_preamble(path)
+        if self.until_s is not None:
+            size = self._cut_to_time(path, start, self.until_s, is_last=is_last)
+        if not size:
             self.report(f"{what} {path.name} is empty")
-            return
-        if found.cut_at is not None:
-            self._cut_to_time(path, found.cut_at, is_last=is_last)
-            return
-        diff = found.size_bytes - found.good_bytes
-        self.report(
-            f"AOF analyzed: filename={path.name}, size={found.size_bytes}, ok_up_to={found.good_bytes}, "
-            f"diff={diff}"
-        )
-        if not diff:
-            if found.ends_with_annotation and (end := _last_changed_batch(path)):
-                self.report(f"Warning: wrong checksum at offset {end}. {path.name} was edited or is damaged.")
+            return crc or 0
+        is_rewritten = what == "BASE AOF" and file_named(path.name) is not None
+        file = bytes_of(path, size if is_rewritten else OsFileCalls().synced_size(str(path)))
+        verdict = finish(examine(file, start, crc or 0))
+        if crc is None and verdict.changed and not verdict.changed.start:
+            # Without the base file, the first checksum cannot be checked.
+            line = file.read(0, start := verdict.changed.end)
+            first = CHECKSUM.fullmatch(line, line.rfind(b"#"))
+            verdict = finish(examine(file, start, crc := crc_after(first) if first else 0))
+        good = verdict.changed.start if verdict.changed else verdict.good_bytes
+        self.report(f"AOF analyzed: filename={path.name}, size={size}, ok_up_to={good}, diff={size - good}")
+        if not (verdict.changed or verdict.error):
             self.report(f"{what} {path.name} is valid")
-            return
-        self.report(found.error)
+            return verdict.crc
+        self._refuse_unless_fixing(path, verdict, is_last=is_last)
+        draft = Draft(path)
+        draft.start, draft.crc, draft.synced_bytes = start, crc or 0, file.synced_bytes
+        return self._repair(draft, verdict)
+
+    def _refuse_unless_fixing(self, path: Path, verdict: Verdict, *, is_last: bool) -> None:
+        if batch := verdict.changed:
+            self.report(
+                f"{path.name}: wrong checksum at offset {batch.end}. The AOF was edited or is damaged."
+            )
+        if verdict.error:
+            self.report(f"{path.name}: {verdict.error}")
         if not self.fix:
-            raise CheckFailed(f"AOF {path.name} is not valid. Use the --fix option to try fixing it.")
-        if not is_last:
+            raise CheckFailed(f"AOF {path.name} {_USE_FIX}")
+        if verdict.is_torn and not is_last:
             raise CheckFailed(
                 f"Failed to truncate AOF {path.name} because it is not the last file: the later files "
-                "depend on it"
+                f"depend on it. {_last_resort(path)}"
             )
-        self._repair(path, found)
 
-    def _repair(self, path: Path, found: AofFindings) -> None:
-        size, good = found.size_bytes, found.good_bytes
-        self.report(
-            f"This will shrink the AOF {path.name} from {size} bytes, with {size - good} bytes, to {good} "
-            "bytes"
-        )
+    def _repair(self, draft: Draft, verdict: Verdict) -> int:
+        while repair_step(draft, verdict):
+            verdict = draft.examine()
+        if verdict.changed:
+            end = len(draft.data)
+            accepts = (
+                f"accept the keys and values in {draft.path.name} as they are now, even if they are wrong"
+            )
+            crc = crc32(REPAIRED, crc32(memoryview(draft.data)[draft.start :], draft.crc))
+            draft.edit(Edit(end, end, REPAIRED + checksum_line(crc)), accepts)
+        self._ask(*draft.changes)
+        self._save(draft, "truncated" if draft.changes[-1].startswith("shrink") else "repaired")
+        return draft.examine().crc
+
+    def _ask(self, *changes: str) -> None:
+        for change in changes:
+            self.report(f"This will {change}")
         if not self.confirm("Continue?"):
             raise CheckFailed("Aborting...")
-        _truncate(path, good)
-        self.report(f"Successfully truncated AOF {path.name}")
 
-    def _begins_too_late(self, found: AofFindings) -> bool:
-        """Whether the base file may hold writes from after `until_s`, which no truncation would undo."""
-        if self.until_s is None:
+    def _save(self, draft: Draft, outcome: str, detail: str = "") -> None:
+        if kept := draft.save():
+            self.report(f"The previous bytes, from the first change on, are kept as {kept.name}")
+        self.report(f"Successfully {outcome} AOF {draft.path.name}{detail}")
+
+    def _check_preamble(self, path: Path) -> tuple[int, int]:
+        """Returns the end of the RDB data, and the checksum after it."""
+        rdb = check_rdb(path, self.now_ms, self.report, allow_trailing_data=True)
+        if rdb.error is not None and self._restore_rdb(path):
+            return self._check_preamble(path)
+        if isinstance(rdb.error, UnsupportedFile):
+            raise CheckFailed(f"Starling cannot load the RDB preamble of AOF file {path.name}.")
+        if rdb.error is not None:
+            if self.fix:
+                self.report(_last_resort(path))
+            raise CheckFailed(f"RDB preamble of AOF file {path.name} is not sane, aborting.")
+        self.report("RDB preamble is OK, proceeding with AOF tail...")
+        self._reached_s = rdb.created_s
+        return rdb.end, _crc_after_rdb(path, rdb)
+
+    def _restore_rdb(self, path: Path) -> bool:
+        if not (self.fix and restore_rdb_byte(draft := Draft(path))):
             return False
-        return self._reached_s > self.until_s or (found.cut_at is not None and not found.has_earlier)
+        self._ask(*draft.changes)
+        self._save(draft, "repaired")
+        return True
 
-    def _cut_to_time(self, path: Path, at: int, *, is_last: bool) -> None:
-        if not is_last:
+    # --truncate-to-timestamp
+
+    def _cut_to_time(self, path: Path, start: int, until_s: int, *, is_last: bool) -> int:
+        """Returns the size of the file afterwards."""
+        at, has_earlier = self._find_time(path, start, until_s)
+        # The base file may hold writes from after `until_s`, which no truncation would undo.
+        if is_last and (self._reached_s > until_s or (at is not None and not has_earlier)):
+            raise CheckFailed(f"AOF {path.name} has nothing before timestamp {until_s}, aborting...")
+        if at is not None and not is_last:
             raise CheckFailed(
-                f"Failed to truncate AOF {path.name} to timestamp {self.until_s} because it is not the last "
+                f"Failed to truncate AOF {path.name} to timestamp {until_s} because it is not the last "
                 "file. If you insist, please delete all files after this file according to the manifest file "
                 "and delete the corresponding records in manifest file manually. Then re-run check-aof."
             )
-        _truncate(path, at)
-        self.report(f"Successfully truncated AOF {path.name} to timestamp {self.until_s}")
+        if at is not None:
+            draft = Draft(path)
+            draft.edit(Edit(at, len(draft.data), b""), "")
+            self._save(draft, "truncated", f" to timestamp {until_s}")
+        return path.stat().st_size
 
-    def _examine(self, path: Path) -> AofFindings:
-        """Finds how much of a file can be loaded. Raises CheckFailed if its RDB preamble is corrupt."""
-        size = path.stat().st_size
-        position = 0
-        with path.open("rb") as file:
-            if _begins_with(path, *MAGICS):
-                rdb = check_rdb(path, self.now_ms, self.report, allow_trailing_data=True)
-                if isinstance(rdb.error, UnsupportedFile):
-                    raise CheckFailed(f"Starling cannot load the RDB preamble of AOF file {path.name}.")
-                if rdb.error is not None:
-                    raise CheckFailed(f"RDB preamble of AOF file {path.name} is not sane, aborting.")
-                self.report("RDB preamble is OK, proceeding with AOF tail...")
-                position, self._reached_s = rdb.end, rdb.created_s
-            file.seek(position)
-            self._in_multi = False
-            reader = AofReader(position)
-            found = AofFindings(size, position, has_earlier=position > 0)
-            try:
-                while part := file.read(PART_BYTES):
-                    reader.feed(part)
-                    if self._walk(reader, found):
-                        return found
-            except CorruptAof as error:
-                found.error = f"{path.name}: {error}"
-                return found
-        if found.good_bytes < size:
-            what = (
-                "Reached EOF before reading EXEC for MULTI" if reader.position == size else "Unexpected end"
-            )
-            found.error = f"{path.name}: {what} at offset {found.good_bytes}"
-        return found
-
-    def _walk(self, reader: AofReader, found: AofFindings) -> bool:
-        """Parses the AOF records buffered in `reader`, and advances `found.good_bytes` past each complete
-        command or transaction.
-
-        Returns True if it stopped at a timestamp annotation later than `until_s`. Raises CorruptAof.
+    def _find_time(self, path: Path, start: int, until_s: int) -> tuple[int | None, bool]:
+        """Returns the offset of the first later timestamp, if any, and whether data or a timestamp precedes
+        it. Other annotations say nothing about the time.
         """
-        while True:
-            start = reader.position
-            record = reader.next()
-            if record is None:
-                return False
-            found.ends_with_annotation = isinstance(record, Annotation)  # A value can look like a trailer.
-            if not isinstance(record, Annotation):
-                found.has_earlier, name = True, record[0].upper()
-                self._in_multi = name == b"MULTI" or (self._in_multi and name != b"EXEC")
-            elif self.until_s is not None and record.unix_s is not None:
-                if record.unix_s > self.until_s:
-                    found.cut_at = start
-                    return True
-                found.has_earlier, self._reached_s = True, record.unix_s
-            if not self._in_multi:
-                found.good_bytes = reader.position
+        file, reader, has_earlier = bytes_of(path), AofReader(start), start > 0
+        with suppress(CorruptAof):  # The check of the file reports that.
+            for part in file.parts(start, file.size_bytes):
+                reader.feed(part)
+                at = reader.position
+                while (record := reader.next()) is not None:
+                    if not isinstance(record, Annotation):
+                        has_earlier = True
+                    elif record.unix_s is not None:
+                        if record.unix_s > until_s:
+                            return at, has_earlier
+                        has_earlier, self._reached_s = True, record.unix_s
+                    at = reader.position
+        return None, has_earlier
 
 
-def _last_changed_batch(path: Path) -> int:
-    """Returns the end of the last batch whose checksum does not follow from the one before it, or 0."""
-    with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
-        trailer = parse_trailer(data[-ANNOTATION_BYTES_MAX:], len(data))
-        while trailer is not None and trailer.batch_start and not trailer.follows_gap:
-            later, start = trailer, max(0, trailer.batch_start)
-            trailer = parse_trailer(data[max(0, start - ANNOTATION_BYTES_MAX) : start], start)
-            crc = trailer and crc32(data[start : later.end], trailer.crc)
-            if crc != later.crc:
-                return later.end
-    return 0
+def _last_resort(path: Path) -> str:
+    return (
+        f"{path.name} cannot be repaired. Restore it from a backup. Or move {path.resolve().parent} away, so "
+        "that the node starts from its RDB file, from its primary, or empty."
+    )
+
+
+def _crc_after_rdb(path: Path, rdb: RdbFindings) -> int:
+    return crc_after_rdb(rdb.seed_field, bytes_of(path).read(rdb.end - _RDB_CHECKSUM_BYTES, rdb.end))
+
+
+def _read_manifest(path: Path) -> Manifest:
+    try:
+        manifest = parse_manifest(path.read_bytes())
+    except CorruptManifest as error:
+        where = f" at line {error.line}" if error.line else ""
+        raise CheckFailed(f"{path.name}: {error.reason}{where}") from error
+    if not manifest.files:
+        raise CheckFailed(f"{path.name}: names no file with data")
+    for file in manifest.files:
+        if not (path.parent / file.name).exists():
+            raise CheckFailed(f"{path.name}: lists {file.name}, which is missing")
+    return manifest
+
+
+def _manifest_of(path: Path) -> Path | None:
+    """Returns the manifest whose last incremental file this is. Its checksums depend on the others."""
+    manifest = path.with_name(path.name.rsplit(".", 3)[0] + MANIFEST_SUFFIX)
+    with suppress(CheckFailed, OSError):
+        if [each.name for each in _read_manifest(manifest).increments[-1:]] == [path.name]:
+            return manifest
+    return None
 
 
 def _manifest_in(folder: Path) -> Path:
@@ -228,9 +280,3 @@ def _manifest_in(folder: Path) -> Path:
 def _begins_with(path: Path, *prefixes: bytes) -> bool:
     with path.open("rb") as file:
         return file.read(max(map(len, prefixes))).startswith(prefixes)
-
-
-def _truncate(path: Path, size: int) -> None:
-    with path.open("r+b") as file:
-        file.truncate(size)
-        sync_file(file.fileno())

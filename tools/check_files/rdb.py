@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import starling.cluster.store.values.types  # noqa: F401 - importing it declares the value types
+from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile, UnsupportedFile, UnsupportedKey
 from starling.protocol.rdb.file_reader import FileReader
@@ -37,6 +38,7 @@ class RdbFindings:
     unsupported: int = 0
     error: CorruptFile | None = None
     created_s: int = 0
+    seed_field: bytes = b""
 
 
 def check_rdb(path: Path, now_ms: int, report: Report, *, allow_trailing_data: bool = False) -> RdbFindings:
@@ -98,6 +100,8 @@ def _count(parts: Iterator[FilePart], found: RdbFindings, now_ms: int, report: R
             report(f"AUX FIELD {name} = '{shown}'")
             if name == "ctime":
                 found.created_s = parse_integer(part.value) or 0
+            elif part.name == SEED_FIELD:
+                found.seed_field = part.value
         elif isinstance(part, KeyRecord):
             if part.database != database:
                 database = part.database

@@ -22,7 +22,9 @@ def _now_ms() -> int:
 @app.command("check-aof")
 def check_aof_command(
     path: Annotated[Path, typer.Argument(help="An AOF manifest, its directory, or a single AOF file.")],
-    fix: Annotated[bool, typer.Option("--fix", help="Truncate a damaged tail of the last file.")] = False,
+    fix: Annotated[
+        bool, typer.Option("--fix", help="Repair damage, or accept an edit. Replaced bytes are kept.")
+    ] = False,
     truncate_to_timestamp: Annotated[
         int | None,
         typer.Option("--truncate-to-timestamp", help="Truncate everything written after this Unix time."),

@@ -225,6 +225,11 @@ class NodeCoreHost:
         """
         self._cluster.standalone.primary_changed()  # This must come before any client learns of it.
         if self._data_set.is_loaded and self._core.local_copy.acts_as_primary:
+            # A replica with damaged data is promoted only by an operator.
+            is_forced = self._core.is_loaded_data_forced or self._server.replication.primary is not None
+            if refusal := self._data_set.refusal_to_serve(is_forced=is_forced):
+                self._control.log("warning", refusal)
+                self._world.abort(1)  # An orderly stop would first let a waiting replica begin its sync.
             self._server.replication.pinned = None
         self._server.refresh()
         self._cluster.open_slots.update()

@@ -1,54 +1,38 @@
 """Loads the AOF by replaying its base file and incremental files.
 
-A crash can leave a partial command or transaction at the end of the last file, and a power cut can leave
-zeros in place of any data that was not fsynced. That part was never acknowledged as durable, so it is
-truncated (aof-load-truncated). On any other corruption the node refuses to start and changes no file.
+A crash can leave a torn tail in the last file (protocol/aof_check.py). That part was never acknowledged as
+durable, so it is moved to a file of its own (aof-load-truncated). Damage changes no file. It stops the load,
+unless another node may have an intact copy.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator, Iterable, Iterator
-from itertools import chain
-from zlib import crc32
+import shlex
+from collections.abc import Generator, Iterator
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_replay import AofReplay
-from starling.cluster.node.persistence.aof_verify import (
-    TornBatch,
-    find_torn_batch,
-    last_checkpoint,
-    sum_commands,
-    sum_range,
-)
+from starling.cluster.node.persistence.aof_segments import last_checkpoint
+from starling.cluster.node.persistence.aof_tail import bytes_of, cut_tail, examine_file
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
+from starling.protocol.aof import AofReader, CorruptAof
+from starling.protocol.aof_check import PART_BYTES, AofBytes, Verdict, continues, examine
 from starling.protocol.aof_manifest import AofFile
-from starling.protocol.aof_trailers import SEED_FIELD, Trailer
+from starling.protocol.aof_trailers import REPAIRED, SEED_FIELD, Trailer, checksum_line, crc_after_rdb
 from starling.protocol.history import up_to
-from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.versions import MAGICS
 
-PART_BYTES = 256 * 1024
-_SECTOR_BYTES = 512
 _RDB_CHECKSUM_BYTES = 8
-
-
-class Truncated(Exception):
-    """A file ends inside a command or transaction. `offset` is where the incomplete part starts."""
-
-    def __init__(self, offset: int, reason: str, *, has_later_data: bool = False) -> None:
-        super().__init__(reason)
-        self.has_later_data = has_later_data
-        self.offset = offset
+_UNLISTED_TRIED = 64
 
 
 class AofLoader:
@@ -68,20 +52,26 @@ class AofLoader:
         """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
         contain later writes as well.
         """
-        self.is_damaged = False
-        """Whether the loaded files have a wrong checksum."""
+        self.damage = ""
+        """What is wrong with the loaded files, and how to repair them."""
+        self.is_partial = False
+        """Whether damage has ended the load early. Nothing may then be appended to the files."""
+        self.is_repaired = False
+        """Whether nothing was written since an operator accepted the files with `check-aof --fix`."""
+        self._tolerates_damage = False
         self.crc = 0
         """The checksum of the loaded files."""
         self.total_bytes = 0
         self.loaded_bytes = 0
         self.aux: dict[bytes, bytes] = {}
 
-    def load(self) -> Work:
+    def load(self, *, tolerates_damage: bool = False) -> Work:
         """A generator that loads all AOF files, yielding often so that clients can be answered in between.
         Afterwards `has_loaded` says whether there were any files. On LoadError the databases are left empty.
         """
         started_ms = self._world.now_ms()
-        self.is_damaged = self.has_loaded = self._has_unchecked_rdb = False
+        self.is_partial = self.is_repaired = self.has_loaded = self._has_unchecked_rdb = False
+        self.damage, self._tolerates_damage = "", tolerates_damage
         self.position = Position()
         self._finished_files_bytes = self.crc = 0
         try:
@@ -89,7 +79,9 @@ class AofLoader:
             files = self._folder.manifest.files
             self.total_bytes = sum(map(self._folder.size_bytes, files))
             for file in files:
-                yield from self._load(file, is_last=file is files[-1])
+                if not self.is_partial:
+                    yield from self._load(file, is_last=file is files[-1])
+            yield from self._check_unlisted()
         except (AofFolderError, LoadError) as error:
             self._clear()
             raise LoadError(str(error)) from error
@@ -97,6 +89,7 @@ class AofLoader:
             self._clear()
             raise LoadError(
                 f"Fatal error: can't open the append log file {error.filename} for reading: {error.strerror}"
+                + (f". {self.advice()}" if isinstance(error, FileNotFoundError) else "")
             ) from error
         if not files:
             return
@@ -104,12 +97,8 @@ class AofLoader:
         with contextlib.suppress(OSError):
             self._files.sync(self._folder.path(files[-1].name))
             self._files.sync_folder(".")
-        if self.is_damaged:
-            self._log(
-                "warning",
-                "Wrong AOF checksum: the files were edited or are damaged. They are loaded as they are, "
-                "but allow no partial resync. In a cluster, an intact copy replaces them.",
-            )
+        if self.damage:
+            self._log("warning", f"{self.damage}. An intact copy on another node makes that unnecessary.")
         self.has_loaded = True
         self._server.dirty = 0
         seconds = (self._world.now_ms() - started_ms) / 1000
@@ -117,7 +106,7 @@ class AofLoader:
 
     def verified_end(self) -> tuple[Trailer, Trailer] | None:
         """Returns the last trailer and the last checkpoint, if they describe the loaded data exactly."""
-        if self.is_damaged or not (self.position.id and self._folder.manifest.increments):
+        if self.damage or not (self.position.id and self._folder.manifest.increments):
             return None
         file = self._folder.manifest.increments[-1]
         path, trailer = self._folder.path(file.name), self._trailer
@@ -133,43 +122,92 @@ class AofLoader:
         for database in self._server.databases:
             database.clear()
 
+    def advice(self) -> str:
+        """Names the repair. Its path is absolute, because the operator's directory is seldom `dir`."""
+        path = self._folder.path(f"{self._folder.prefix}.manifest")
+        command = f"starling check-aof --fix {shlex.quote(f'{self._server.options.dir}/{path}')}"
+        return f"To repair the AOF, or to keep a deliberate edit, run `{command}`. Or restore a backup"
+
     def _load(self, file: AofFile, *, is_last: bool) -> Work:
         started_ms = self._world.now_ms()
         self._engine.restart_replay()
-        path, size, position = self._folder.path(file.name), self._folder.size_bytes(file), 0
+        path = self._folder.path(file.name)
+        data = bytes_of(self._files, path, self._folder.size_bytes(file))
         is_base = file is self._folder.manifest.base
-        torn = find_torn_batch(self._files, path, size) if is_last and not is_base else None
-        try:
-            parts = self._files.read_parts(path, PART_BYTES)
-            position, rest = yield from self._load_rdb(file, parts)
-            yield from self._load_commands(file, position, chain([rest], parts), size, torn)
-        except Truncated as error:
-            self._end_truncated(file, error, is_last=is_last)
-        except CorruptAof as error:
-            raise LoadError(
-                f"Bad file format reading the append only file {file.name}: {error}: make a backup of your "
-                f"AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest"
-            ) from error
-        # Whatever follows the last trailer, such as a torn write, must not hide damage before it.
-        if not is_base and (trailer := self._trailer) and trailer.end <= self._folder.size_bytes(file):
-            self.crc = yield from sum_range(self._files, path, position, trailer.end, self.crc)
-            self.is_damaged, position = trailer.crc != self.crc, trailer.end
-            if self.is_damaged and self.position.offset == trailer.offset:
-                # PINGs after the last write must not make this copy seem newer than an intact one.
-                ancestors = up_to(self.position.ancestors, trailer.data_offset)
-                self.position = Position(self.position.id, trailer.data_offset, ancestors)
-        self.crc = yield from sum_commands(self._files, path, position, self.crc, is_base=is_base)
-        self._finished_files_bytes += size
-        if size:
+        if is_base and file.name != self._folder.prefix:  # A rewrite fsyncs the whole file.
+            data = data._replace(synced_bytes=data.size_bytes)
+        start = yield from self._load_rdb(file, self._files.read_parts(path, PART_BYTES))
+        always_syncs = self._server.options.appendfsync == "always"
+        verdict = yield from examine_file(self._world, path, data, start, self.crc, always_syncs=always_syncs)
+        self._judge(file, verdict, is_last=is_last)
+        end = yield from self._replay(file, data, start, verdict.good_bytes)
+        if end < verdict.good_bytes and not self.is_partial:  # A checksum has followed the torn part.
+            verdict = yield from examine(data._replace(size_bytes=end), start, self.crc)
+            verdict.error, verdict.is_torn = CorruptAof(end, "MULTI without EXEC"), True
+            self._judge(file, verdict, is_last=is_last)
+        if self.damage:
+            self._doubt_position(data.size_bytes - end)
+        if verdict.is_torn and not self.is_partial:
+            cut_tail(self._files, self._log, path, data, verdict)
+        mark_at = end - len(REPAIRED + checksum_line(0))
+        self.crc, self.is_repaired = verdict.crc, data.read(max(0, mark_at), end).startswith(REPAIRED)
+        self._finished_files_bytes += data.size_bytes
+        if data.size_bytes:
             kind = "base" if is_base else "incr"
             seconds = (self._world.now_ms() - started_ms) / 1000
             self._log("notice", f"DB loaded from {kind} file {file.name}: {seconds:.3f} seconds")
 
-    def _load_rdb(self, file: AofFile, parts: Iterator[bytes]) -> Generator[bool, None, tuple[int, bytes]]:
-        """Loads any RDB preamble. Returns the offset of its end, and the bytes already read past that."""
+    def _judge(self, file: AofFile, verdict: Verdict, *, is_last: bool) -> None:
+        """Raises LoadError unless the good part of the file may be loaded."""
+        where = f"{file.name}: {verdict.error}. {self.advice()}"
+        if verdict.error and not verdict.is_torn:
+            self.damage, self.is_partial = f"Bad file format reading the append only file {where}", True
+        elif verdict.changed:
+            self.damage = (
+                f"Wrong AOF checksum in {file.name} at offset {verdict.changed.end}: the files were edited "
+                f"or are damaged. {self.advice()}"
+            )
+        if self.damage and not self._tolerates_damage:
+            raise LoadError(self.damage)
+        if verdict.is_torn and not is_last:
+            raise LoadError(f"Fatal error: the truncated file is not the last file: {where}")
+        if verdict.is_torn and not self._server.options.aof_load_truncated:
+            raise LoadError(
+                f"Unexpected end of file reading the append only file {where}. Alternatively, set "
+                "'aof-load-truncated yes' and restart the server."
+            )
+
+    def _doubt_position(self, unread_bytes: int) -> None:
+        """Corrects the position of damaged files for the comparison with an intact copy."""
+        position, trailer = self.position, self._trailer
+        if self.is_partial:  # A copy that has only the loaded part must not seem to have everything.
+            self.position = Position(position.id, position.offset + unread_bytes, position.ancestors)
+        elif trailer and position.offset == trailer.offset:
+            # PINGs after the last write must not make this copy seem newer.
+            ancestors = up_to(position.ancestors, trailer.data_offset)
+            self.position = Position(position.id, trailer.data_offset, ancestors)
+
+    def _check_unlisted(self) -> Work:
+        """Raises LoadError if the manifest has lost its incremental file, as by a cut or a changed byte."""
+        manifest = self._folder.manifest
+        if manifest.base is None or manifest.increments:
+            return
+        numbers = range(
+            max(1, manifest.base_sequence - _UNLISTED_TRIED), manifest.base_sequence + _UNLISTED_TRIED
+        )
+        for name in (f"{self._folder.prefix}.{number}.incr.aof" for number in numbers):
+            size_bytes = self._files.size_bytes(path := self._folder.path(name))
+            if size_bytes and (yield from continues(bytes_of(self._files, path, size_bytes), self.crc)):
+                raise LoadError(
+                    f"The AOF manifest does not list {name}, which has the writes after the base file. "
+                    f"To start without them, move that file away. {self.advice()}"
+                )
+
+    def _load_rdb(self, file: AofFile, parts: Iterator[bytes]) -> Generator[bool, None, int]:
+        """Loads any RDB preamble, and returns the offset of its end."""
         part = next(parts, b"")
         if not part.startswith(MAGICS):
-            return 0, part
+            return 0
         is_base = file is self._folder.manifest.base
         self._log("notice", f"Reading RDB {'base file' if is_base else 'preamble'} on AOF loading...")
         # Load expired keys too, because the commands that follow ran while those keys still existed.
@@ -190,21 +228,20 @@ class AofLoader:
             yield from self._steps(loader)
         except CorruptFile as error:
             raise LoadError(
-                f"Error reading the RDB preamble of the AOF file {file.name}, AOF loading aborted: {error}"
+                f"Error reading the RDB preamble of the AOF file {file.name}, AOF loading aborted: {error}. "
+                + self.advice()
             ) from error
         finish_rdb(self._server, self._log, loader)
         # A snapshot that was renamed to an AOF has no annotations, but records its own position.
         self.position = parse_position(loader.aux.get(AUX_FIELD, b""))
-        seed = parse_integer(loader.aux.get(SEED_FIELD, b""))
         path, end = self._folder.path(file.name), loader.offset
         checksum = self._files.read_range(path, end - _RDB_CHECKSUM_BYTES, end)
         self._has_unchecked_rdb |= not (self._server.verifies_checksums and any(checksum))
-        self.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
+        self.crc = crc_after_rdb(loader.aux.get(SEED_FIELD, b""), checksum)
         self._log("notice", "RDB is base AOF")
-        rest = loader.rest()
-        if rest:
+        if loader.rest():
             self._log("notice", "Reading the remaining AOF tail...")
-        return loader.offset, rest
+        return loader.offset
 
     def _steps(self, loader: dump.Loader) -> Work:
         self.aux = loader.aux
@@ -212,84 +249,26 @@ class AofLoader:
             self.loaded_bytes = self._finished_files_bytes + loader.offset
             yield True
 
-    def _load_commands(
-        self, file: AofFile, position: int, parts: Iterable[bytes], size: int, torn: TornBatch | None
-    ) -> Work:
-        """Replays the commands that start at `position`. Raises Truncated, CorruptAof or LoadError."""
+    def _replay(self, file: AofFile, data: AofBytes, start: int, end: int) -> Generator[bool, None, int]:
+        """Replays a part of the file, and returns the end of the last whole command or transaction."""
         delay_us = self._server.options.key_load_delay
-        reader = AofReader(position)
+        reader = AofReader(start)
         replay = AofReplay(self._server, self._engine, file.name, reader, self.position)
         try:
-            for part in _split(parts, torn.start - position) if torn else parts:
+            for part in data.parts(start, end):
                 reader.feed(part)
                 while count := replay.step():
                     pause(self._world, count, delay_us)
                     self.loaded_bytes = self._finished_files_bytes + reader.position
                     yield True
-                if torn and replay.intact_bytes == replay.trailer_end == torn.start:
-                    break
-        except CorruptAof as error:
-            raise self._classify(file, error, replay.intact_bytes) from None
-        finally:
-            self.position, self._trailer = replay.position, replay.last_trailer
-        if torn and replay.intact_bytes == replay.trailer_end == torn.start:
-            if torn.damage:
-                raise self._classify(file, torn.damage, torn.start)
-            raise Truncated(torn.start, "incomplete write")
-        if replay.multi_offset is not None:
-            self._log("warning", f"Revert incomplete MULTI/EXEC transaction from AOF file {file.name}")
-            raise Truncated(replay.multi_offset, "MULTI without EXEC")
-        if reader.position < size:
-            raise Truncated(reader.position, "incomplete command")
-
-    def _classify(self, file: AofFile, error: CorruptAof, intact_bytes: int) -> CorruptAof | Truncated:
-        """Returns Truncated if a power cut explains the invalid bytes, and otherwise `error`."""
-        path = self._folder.path(file.name)
-        synced_bytes = self._files.synced_bytes(path)
-        if file is self._folder.manifest.base and file.name != self._folder.prefix:
-            return error  # A rewrite fsyncs the whole file.
-        parts = self._parts_from(path, error.offset)
-        head = next(parts, b"") + next(parts, b"")
-        zeros_at = head[:ANNOTATION_BYTES_MAX].partition(b"\r\n")[0].find(0)
-        if zeros_at < 0 or error.offset + zeros_at < (synced_bytes or 0):
-            return error
-        has_later_data = any(part.strip(b"\0") for part in chain([head[zeros_at:]], parts))
-        # Sectors reach the disk in any order. But without a known fsynced size, a hole may be anywhere.
-        to_sector_end = _SECTOR_BYTES - (error.offset + zeros_at) % _SECTOR_BYTES
-        if has_later_data and (synced_bytes is None or any(head[zeros_at : zeros_at + to_sector_end])):
-            return error
-        return Truncated(intact_bytes, "zeros in place of unsynced data", has_later_data=has_later_data)
-
-    def _parts_from(self, path: str, offset: int) -> Iterator[bytes]:
-        for part in self._files.read_parts(path, PART_BYTES):
-            if offset < len(part):
-                yield part[max(0, offset) :]
-            offset -= len(part)
-
-    def _end_truncated(self, file: AofFile, error: Truncated, *, is_last: bool) -> None:
-        """Truncates the last file's incomplete end if aof-load-truncated allows, or raises LoadError."""
-        where = f"{file.name}: {error} at offset {error.offset}"
-        if not is_last:
-            raise LoadError(f"Fatal error: the truncated file is not the last file: {where}")
-        if not self._server.options.aof_load_truncated:
-            raise LoadError(
-                f"Unexpected end of file reading the append only file {where}. You can: 1) Make a backup of "
-                f"your AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest. "
-                "2) Alternatively you can set the 'aof-load-truncated' configuration option to yes and "
-                "restart the server."
-            )
-        self._log("warning", f"!!! Warning: short read while loading the AOF file {file.name}!!!")
-        self._log("warning", f"Truncating the AOF {file.name} at offset {error.offset}")
-        path = self._folder.path(file.name)
-        if error.has_later_data:
-            self._files.write_atomically(f"{path}.cut", self._parts_from(path, error.offset))
-            self._log("warning", f"The AOF has {error}. The rest of the file is kept as {file.name}.cut")
-        self._files.truncate(path, error.offset)
-        self._log("warning", f"AOF {file.name} loaded anyway because aof-load-truncated is enabled")
-
-
-def _split(parts: Iterable[bytes], count: int) -> Iterator[bytes]:
-    """Yields the same bytes, with a part that ends after the first `count`."""
-    for part in parts:
-        yield from (part[:count], part[count:]) if 0 <= count < len(part) else (part,)
-        count -= len(part)
+        except (CorruptAof, LoadError) as error:
+            if self.damage:
+                self.is_partial = True
+            elif isinstance(error, LoadError):
+                raise
+            else:
+                raise LoadError(
+                    f"Bad file format reading the append only file {file.name}: {error}"
+                ) from error
+        self.position, self._trailer = replay.position, replay.last_trailer
+        return replay.intact_bytes

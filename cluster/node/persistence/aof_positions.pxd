@@ -17,6 +17,7 @@ cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
 @cython.final
 cdef class PositionAnnotations:
     cdef public long long crc
+    cdef public bint is_frozen
     cdef AofBuffer _aof_buffer
     cdef Replication _replication
     cdef DeltaEncoder _delta
@@ -24,15 +25,15 @@ cdef class PositionAnnotations:
     cdef Formats _formats
     cdef bytearray _fields
     cdef str _position_id, _checkpoint_id
-    cdef object _backlog, _ancestors, _link
-    cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset
+    cdef object _backlog, _ancestors, _link, _stored_count
+    cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset, _checked_at
     cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
     cdef long long _database
     cdef bint _had_field_expiry, _is_in_run, _is_primary
 
     cdef long long _flaws(self) noexcept
-    @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
+    @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong, is_first=cython.bint)
     cpdef append(self)
     @cython.locals(replication=Replication)
     cdef inline bint _has_position(self) except -1
@@ -52,6 +53,14 @@ cdef class PositionAnnotations:
     cdef inline bint _is_usual_batch(self) except -1
     @cython.locals(pending=bytearray, delta=bytearray)
     cdef inline int _append_short_trailer(self) except -1
+    @cython.locals(
+        aof_buffer=AofBuffer,
+        pending=bytearray,
+        start=cython.longlong,
+        is_stamped=cython.bint,
+        may_select=cython.bint,
+    )
+    cdef int _append_checksum(self) except -1
     cdef inline int _begin_batch(self) except -1
     @cython.locals(
         replication=Replication,

@@ -1,10 +1,11 @@
-"""Annotates each batch of writes in the AOF of a node that is a replica or has some.
+"""Ends each batch of writes in the AOF with a checksum, and with its position on a node that replicates.
 
 `#REPL:` gives a position that the data has at least reached, by which a restarted primary finds out whether a
 replica has newer data. It comes after the writes that it covers, so it holds even in a truncated file.
 
 The trailer (protocol/aof_trailers.py) says more: the files up to here are exactly the data at that offset.
-It is left out whenever that may not be true. Usually, a short trailer stands for both annotations.
+Whenever that may not be true, a plain checksum replaces it. Usually, a short trailer stands for both
+annotations.
 """
 
 from __future__ import annotations
@@ -44,6 +45,11 @@ class PositionAnnotations:
         self.crc = 0
         """The checksum of the files and the buffer, up to `_summed_at`."""
         self._summed_at = self._batch_at = self._checkpoint_at = self._file_at = 0
+        self._checked_at = 0
+        """The end of the last checksum of any kind, or -1 if one is due without a write."""
+        self.is_frozen = False
+        """Set while the files are damaged, because a matching checksum would hide that from a restart."""
+        self._stored_count = server.stored_count
         self._data_generation = self._repaired_flaws = self._flaws_at_fork = 0
         self._position_id = ""
         self._ancestors: Ancestors = ()
@@ -72,7 +78,7 @@ class PositionAnnotations:
     def file_begins(self) -> None:
         """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
         self._position_id = self._checkpoint_id = ""
-        self._summed_at = self._file_at = self._aof_buffer.fed_bytes
+        self._summed_at = self._checked_at = self._file_at = self._aof_buffer.fed_bytes
 
     def resume(self) -> None:
         """Continues the stream that the loaded files hold."""
@@ -92,6 +98,8 @@ class PositionAnnotations:
     def rewrite_installed(self) -> None:
         self._repaired_flaws = self._flaws_at_fork
         self._backlog.add_file(self._file_at)
+        if self._aof_buffer.fed_bytes == self._file_at and self._stored_count():
+            self._checked_at = -1  # Even without a write, a checksum must show that the base file is whole.
 
     def files_match_memory(self) -> None:
         """Called at the fork for a first base file, as after a full sync."""
@@ -115,14 +123,17 @@ class PositionAnnotations:
             self.append()
 
     def append(self) -> None:
-        """Ends the batch and any run with a full trailer, unless nothing has changed."""
+        """Ends the batch and any run with a full trailer or a plain checksum, unless nothing has changed."""
         replication, aof_buffer = self._replication, self._aof_buffer
+        if self.is_frozen:
+            return
+        fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
+        is_first = aof_buffer.has_timestamps and fed_bytes == self._file_at
+        if is_first and (self._has_position() or self._checked_at < 0):
+            # redis-check-aof refuses a time before the rewrite only if the file begins with a timestamp.
+            aof_buffer.add_timestamp()
+            self._sum()  # BATCH is never inserted before summed bytes.
         if self._has_position():
-            fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
-            if aof_buffer.has_timestamps and fed_bytes == self._file_at:
-                # redis-check-aof refuses a time before the rewrite only if the file begins with a timestamp.
-                aof_buffer.add_timestamp()
-                self._sum()  # BATCH is never inserted before summed bytes.
             self._append_position()
         fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
         if self._is_exact():
@@ -134,7 +145,13 @@ class PositionAnnotations:
                 aof_buffer.pending += UNTRACKED
             self.stop()
             self._checkpoint_id = ""
-        self._sum()
+        if self._checked_at != aof_buffer.taken_bytes + len(aof_buffer.pending):
+            self._append_checksum()
+
+    def accept_files(self) -> None:
+        """Makes damaged files count as intact from now on."""
+        self.is_frozen, self._checked_at = False, -1
+        self.append()
 
     def append_if_id_changed(self) -> None:
         """Records a changed replication id even if no command is written. An offset that only PINGs have
@@ -142,7 +159,8 @@ class PositionAnnotations:
         """
         replication = self._replication
         checkpoint_id = replication.id if self._is_exact() else ""
-        if replication.position().id != self._position_id or checkpoint_id != self._checkpoint_id:
+        has_changed = replication.position().id != self._position_id or checkpoint_id != self._checkpoint_id
+        if has_changed or self._checked_at < 0:
             self.append()
 
     def checkpoint(self) -> None:
@@ -234,6 +252,17 @@ class PositionAnnotations:
             and len(delta.text) < _INLINE_DELTA_BYTES_MAX
         )
 
+    def _append_checksum(self) -> None:
+        aof_buffer = self._aof_buffer
+        pending, start = aof_buffer.pending, self._summed_at - aof_buffer.taken_bytes
+        is_stamped = aof_buffer.has_timestamps and self._summed_at != self._file_at
+        may_select = has_at(pending, _SELECT, start) or (is_stamped and has_at(pending, b"#TS:", start))
+        if may_select and self._replication.unrecorded is None:
+            pending[start:start] = BATCH
+        clear(self._fields)
+        self.crc = add_short_trailer(pending, start, self._fields, self.crc)
+        self._summed_at = self._checked_at = aof_buffer.taken_bytes + len(pending)
+
     def _append_short_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer
         pending, delta = aof_buffer.pending, self._delta.finish()
@@ -248,7 +277,7 @@ class PositionAnnotations:
 
     def _begin_batch(self) -> None:
         self._summed_at = self._batch_at = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
-        self._stream_offset = self._replication.offset
+        self._checked_at, self._stream_offset = self._batch_at, self._replication.offset
         self._delta.begin(self._batch_at)
 
     def _append_trailer(self) -> None:

@@ -227,7 +227,8 @@ class AofRewriter:
 
     def _must_wait(self) -> bool:
         # After the data in memory was discarded, the files are this node's only copy until a full sync ends.
-        return self._rdb.is_busy or self._server.replication.data.state.is_discarded
+        is_discarded = self._server.replication.data.state.is_discarded
+        return self._rdb.is_busy or is_discarded or self._aof.annotations.is_frozen
 
     # BGREWRITEAOF
 

@@ -21,6 +21,13 @@ def read_trailer(files: Files, path: str, end: int) -> Trailer | None:
     return parse_trailer(files.read_range(path, start, end), end)
 
 
+def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer | None:
+    """Returns the checkpoint at or before a trailer. Raises OSError."""
+    while trailer is not None and trailer.checkpoint is None:
+        trailer = read_trailer(files, path, trailer.batch_start)
+    return trailer
+
+
 @dataclass(slots=True)
 class Segment:
     """The part of an AOF file between two checkpoints. Each tuple has the values at its start and its end."""

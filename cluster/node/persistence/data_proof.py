@@ -71,10 +71,12 @@ class DataProof:
         self._inputs, self._growing_id, self._growing_changes = server.core.inputs, "", 0
         self._writes = aof.saved_writes
 
-    def verify(self, loaded: DataReport, file_state: DataState) -> DataLoaded:
+    def verify(self, loaded: DataReport, file_state: DataState, *, is_repaired: bool) -> DataLoaded:
         """Finds the state of the data that was loaded at startup, and what stays true in nodes.conf."""
         saved, verified = self._core.local_copy.saved_data, None
         self._is_running, self._may_have_proof = True, saved is not None and saved.is_complete
+        if is_repaired and saved == DAMAGED_FILES:
+            saved = None
         state = self._state_of(loaded, file_state, saved)
         if state is DataState.DAMAGED:
             verified = DAMAGED_FILES

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from functools import partial
-from zlib import crc32
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import WAITING, AofWriter
@@ -21,11 +20,10 @@ from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
-from starling.protocol.aof_manifest import HISTORY
-from starling.protocol.aof_trailers import SEED_FIELD, Trailer
+from starling.protocol.aof_manifest import HISTORY, CorruptManifest
+from starling.protocol.aof_trailers import SEED_FIELD, Trailer, crc_after_rdb
 from starling.protocol.data_state import DataState
 from starling.protocol.history import NO_TOKEN, TOKEN_FIELD, Offer
-from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, Relation, parse_position, relation
 from starling.protocol.rdb.errors import CorruptFile
 
@@ -71,9 +69,24 @@ class DataSet:
     @property
     def file_state(self) -> DataState:
         """What the loaded files show by themselves. A snapshot may be of any age, unlike an AOF."""
-        if self._aof_loader.is_damaged:
+        if self._aof_loader.damage:
             return DataState.DAMAGED
         return DataState.RESTORED if self.is_from_aof else DataState.SUSPECT
+
+    @property
+    def is_repaired(self) -> bool:
+        return self._aof_loader.is_repaired
+
+    def refusal_to_serve(self, *, is_forced: bool) -> str:
+        """Called before a primary serves. Returns why it must stop instead, if its data is still that of a
+        damaged AOF. If an operator has chosen that data (`is_forced`), the files count as intact from now on.
+        """
+        if not self.aof.annotations.is_frozen:
+            return ""
+        if self._aof_loader.is_partial or not is_forced:
+            return self._aof_loader.damage
+        self.aof.annotations.accept_files()
+        return ""
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
         """Loads the newer file at startup (file_choice.py), and converts it if `appendonly` names the other.
@@ -98,7 +111,8 @@ class DataSet:
             ended(error)
             return
         except (AofFolderError, OSError) as error:
-            ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}"))
+            advice = f". {self._aof_loader.advice()}" if isinstance(error.__cause__, CorruptManifest) else ""
+            ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}{advice}"))
             return
         if loads_aof:
             work = self._load_aof(files, has_all=has_all) if appendonly else self._convert_aof(files)
@@ -179,9 +193,8 @@ class DataSet:
         """
         size_bytes = self.rdb.loaded_bytes
         read = partial(self.world.files.read_range, self.server.options.dbfilename)
-        seed = parse_integer(self.rdb.aux.get(SEED_FIELD, b""))
         checksum = read(size_bytes - _RDB_CHECKSUM_BYTES, size_bytes)
-        self.aof.annotations.crc = (crc32(checksum) if seed is None else seed) & 0xFFFFFFFF
+        self.aof.annotations.crc = crc_after_rdb(self.rdb.aux.get(SEED_FIELD, b""), checksum)
         outcome: list[str] = []
 
         def copy() -> None:
@@ -228,7 +241,9 @@ class DataSet:
 
     def _load_aof(self, files: DataFiles, *, has_all: bool) -> Work:
         try:
-            yield from self._aof_loader.load()
+            may_get_copy = self.server.core is not None or self._starts_as_replica()
+            yield from self._aof_loader.load(tolerates_damage=may_get_copy)
+            self.aof.annotations.is_frozen = bool(self._aof_loader.damage)
             self.aof.annotations.crc, self._aof_end = self._aof_loader.crc, self._aof_loader.verified_end()
             if not self._aof_loader.has_loaded:
                 self.aof_rewriter.write_first_base()

@@ -139,6 +139,8 @@ class DirectoryFaults:
 
     def _damage(self, machine: Machine) -> bool:
         state, rng = self._state, self._random
+        if len(state.shard_of(machine)) < 2:
+            return False  # Without an intact copy, the node stops until an operator repairs its AOF.
         groups = [machine], state.shard_of(machine), state.members()
         killed, damage = rng.choice(groups) if state.any_crash else [machine], rng.choice(DAMAGES)
         for each in killed:

@@ -94,7 +94,8 @@ class Supervisor:
             if machine.world.alive or machine.is_retired or machine in state.victims:
                 continue
             if machine not in self.down:
-                if machine not in state.failing:
+                # A primary with a damaged AOF exits if its replica is late, and finds it after a restart.
+                if machine not in state.failing and not machine.node.persistence.aof.annotations.is_frozen:
                     state.failures.append(f"node exited: {machine.host}: {machine.world.lines[-1]}")
                 self._restart_after(machine, self._random.choice((10, 200, 1500)))
             elif self.down[machine] <= state.now_ms:

@@ -1,4 +1,4 @@
-"""Damages the AOF of a stopped node in ways that still let it load."""
+"""Damages the AOF of a stopped node in ways that leave it readable, and repairs it as an operator would."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ import random
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Literal
+from zlib import crc32
 
+from starling.cluster.node.persistence.file_choice import RdbHead
 from starling.protocol.aof import AofReader, CorruptAof
 from starling.protocol.aof_manifest import parse_manifest
+from starling.protocol.aof_trailers import REPAIRED, SEED_FIELD, SEED_LINE, checksum_line, crc_after_rdb
 from starling.tools.sim.nodes.cluster import SimHost
 
 Damage = Literal["flip-bit", "delete-command", "cut-end"]
@@ -41,6 +44,22 @@ def damage_aof(host: SimHost, damage: Damage, rng: random.Random | None = None) 
     else:
         files[path] = data[: rng.choice((start, rng.randrange(start, end))) if rng else start]
     return True
+
+
+def repair_aof(host: SimHost) -> None:
+    """Does what `starling check-aof --fix` does after damage_aof(): it accepts the last file as it is."""
+    files, options = host.disk.contents, host.node.options
+    manifest = parse_manifest(files[f"{options.appenddirname}/{options.appendfilename}.manifest"])
+    crc = 0
+    for path in (f"{options.appenddirname}/{each.name}" for each in manifest.files):
+        data = files[path]
+        if path.endswith(".rdb"):
+            crc = crc_after_rdb(RdbHead(data).aux.get(SEED_FIELD, b""), data[-8:])
+        elif seed := SEED_LINE.search(data):
+            crc = crc32(data[: seed.start()]) ^ int(seed[1], 16)
+        else:
+            crc = crc32(data, crc)
+    files[path] += REPAIRED + checksum_line(crc32(REPAIRED, crc))
 
 
 def _writes(data: bytes) -> Iterator[tuple[int, int, list[bytes]]]:

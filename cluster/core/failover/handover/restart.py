@@ -82,6 +82,8 @@ class Restart:
         self._next_check_ms = 0
         self._next_request_ms = 0
         self._logged = ""
+        self.is_overruled = False
+        """Whether an operator has chosen the loaded data. Otherwise the node stops if its AOF is damaged."""
         self.needs_operator = False
         """Whether this restarted primary waits without a time limit: for a replica that is down, or because
         the replica with the newest data may not take over.
@@ -188,6 +190,7 @@ class Restart:
         replica has newer data. CLUSTER FAILOVER TAKEOVER on the primary triggers this.
         """
         self._outbox.trace("warning", "Serving the data loaded from disk (user request).")
+        self.is_overruled = True
         self._end()
 
     def _end(self) -> None:
@@ -223,7 +226,8 @@ class Restart:
             return
         if not better:
             self._local_copy.end_comparing()
-            self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
+            if loaded.state is not DataState.DAMAGED:
+                self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             if self._is_strict() and self._decisive_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
             return
@@ -258,7 +262,8 @@ class Restart:
                 node_id
             ):
                 return f"may lack many writes (offset {data.position.offset} of {loaded.position.offset})"
-        # A damaged copy gets here only if it is the best one left.
+        if data.state is DataState.DAMAGED:
+            return "that data was edited or is damaged"
         return "could not apply all of it" if data.state in (DataState.DIVERGED, DataState.TORN) else ""
 
     def _is_recent(self, node_id: str) -> bool:
@@ -345,8 +350,8 @@ class Restart:
         is_unrelated = relation(data.position, loaded.position) is Relation.UNRELATED
         if is_newcomer and is_unrelated and loaded.content is Content.KEYS:
             return False  # Its keys and its offset are those of the shard that it came from.
-        if loaded.state is DataState.DAMAGED and data.state > DataState.DAMAGED:
-            return True  # If it is much older, the operator must choose.
+        if loaded.state is DataState.DAMAGED and data.state >= DataState.DAMAGED:
+            return data.state > DataState.DAMAGED  # If it is much older, the operator must choose.
         if self._is_strict() and node_id not in self._in_sync_ids():
             if (loaded.is_durable or self._up_to_date_replicas()) and not self._includes_in_sync_data(
                 data, loaded

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.protocol.aof_trailers import checksum_line
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.world import SimAppendFile
 from tests.cluster.node.single import RawClient, SingleNode
@@ -23,7 +24,7 @@ def test_a_write_is_in_the_file_before_its_reply_is_sent() -> None:
     raw = single.connect()
     single.disk.contents[INCREMENT] = b""
     assert raw.send(SET, wait_ms=5) == b"+OK\r\n"
-    assert single.disk.contents[INCREMENT].endswith(SET)
+    assert SET in single.disk.contents[INCREMENT]
     single.restart()
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
@@ -98,7 +99,7 @@ def test_a_slow_fsync_postpones_writing_for_at_most_two_seconds(monkeypatch: pyt
     assert raw.send(SET) == b"+OK\r\n"
     assert len(single.disk.contents[INCREMENT]) == size
     single.simulation.run_for(2200)
-    assert len(single.disk.contents[INCREMENT]) == size + len(SET)
+    assert len(single.disk.contents[INCREMENT]) == size + len(SET + checksum_line(0))
     assert fields(single)["aof_delayed_fsync"] == 1
 
 

@@ -24,13 +24,13 @@ def files() -> dict[str, bytes]:
 
 @pytest.fixture(scope="module")
 def ends(files: dict[str, bytes]) -> list[int]:
-    """Returns the offsets in the incremental file at which a command or a whole transaction ends."""
+    """Returns the offsets in the incremental file at which a record or a whole transaction ends."""
     reader = AofReader()
     reader.feed(files[INCREMENT])
     found, depth = [0], 0
     while (record := reader.next()) is not None:
-        assert isinstance(record, list)
-        depth += (record[0].upper() == b"MULTI") - (record[0].upper() == b"EXEC")
+        if isinstance(record, list):
+            depth += (record[0].upper() == b"MULTI") - (record[0].upper() == b"EXEC")
         if not depth:
             found.append(reader.position)
     return found
@@ -69,10 +69,10 @@ def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, byt
 def _key_offsets(ends: list[int]) -> list[int]:
     """Returns the file offsets at which the writes of the keys a, b, c, l and d are complete in the test AOF.
 
-    `ends` holds 0, followed by the end offset of each AOF entry: SELECT, SET a, a transaction that writes b
-    and c, RPUSH l and SET d.
+    `ends` holds 0, followed by the end offset of each AOF entry: #BATCH, SELECT, SET a, a transaction that
+    writes b and c, RPUSH l, SET d and the checksum.
     """
-    _, _, first, both, pushed, last = ends
+    _, _, _, first, both, pushed, last, _ = ends
     return [first, both, both, pushed, last]
 
 
@@ -82,26 +82,10 @@ def test_a_truncated_file_is_refused_if_aof_load_truncated_is_off(
     restarts, whole = Restarts(), files[INCREMENT]
     for size in set(range(len(whole))) - set(ends):
         good = max(end for end in ends if end <= size)
-        with pytest.raises(StartError, match=f"Unexpected end of file .* at offset {good}. You can"):
+        with pytest.raises(StartError, match=f"Unexpected end of file .* at offset {good}. To repair"):
             restarts.start(files | {INCREMENT: whole[:size]}, aof_load_truncated="no")
         restarts.kill()
         assert restarts.single.disk.contents[INCREMENT] == whole[:size]
-
-
-def test_each_flipped_byte_is_loaded_or_refused_with_an_offset(files: dict[str, bytes]) -> None:
-    restarts, whole = Restarts(), files[INCREMENT]
-    refused = 0
-    for at in range(len(whole)):
-        flipped = bytearray(whole)
-        flipped[at] ^= 1 << at % 8
-        try:
-            restarts.start(files | {INCREMENT: bytes(flipped)}, aof_load_truncated="yes")
-        except StartError as error:
-            assert " at offset " in str(error)
-            assert restarts.single.disk.contents[INCREMENT] == flipped
-            refused += 1
-        restarts.kill()
-    assert refused > len(whole) // 2
 
 
 def test_a_truncated_or_corrupted_base_is_refused(files: dict[str, bytes]) -> None:

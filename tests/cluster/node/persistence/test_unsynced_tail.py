@@ -42,7 +42,7 @@ def test_zeros_from_any_unsynced_byte_are_cut_off(single, tail, later):
         single.start()
         assert single.connect().send(b"GET n\r\n") == b"$3\r\n100\r\n"
         assert files[INCREMENT] == synced
-        assert files.get(f"{INCREMENT}.cut") == (damaged[len(synced) :] if later else None)
+        assert files.pop(f"{INCREMENT}.cut") == damaged[len(synced) :]
         single.world.kill()
 
 

@@ -190,7 +190,7 @@ def test_check_aof_reports_a_wrong_checksum(tmp_path, capsys):
     primary, path = Nodes().primary, tmp_path / "appendonly.aof"
     for name in (b"RPUSH", b"LPUSH"):
         path.write_bytes(primary.disk.contents[increments(primary)[-1]].replace(b"RPUSH", name, 1))
-        assert main(["check-aof", str(path)]) == 0
+        assert main(["check-aof", str(path)]) == (name == b"LPUSH")
         assert ("wrong checksum" in capsys.readouterr().out) == (name == b"LPUSH")
 
 

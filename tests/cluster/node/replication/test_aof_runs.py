@@ -136,7 +136,7 @@ def test_a_changed_run_needs_a_full_sync(change, tmp_path, capsys):
     if change in edits:
         edit(replica, *edits[change])
     (tmp_path / "aof").write_bytes(aof(replica))
-    assert main(["check-aof", str(tmp_path / "aof")]) == 0
+    assert main(["check-aof", str(tmp_path / "aof")]) == (change in edits)
     replica.start()
     assert ("wrong checksum" in capsys.readouterr().out) == (change in edits)
     assert logged(replica, "Wrong AOF checksum") == (change in edits)

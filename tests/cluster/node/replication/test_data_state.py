@@ -2,10 +2,12 @@
 
 import pytest
 
+from starling.cluster.node.clients.ports import StartError
 from starling.protocol.aof_manifest import parse_manifest
-from starling.tools.sim.nodes.aof_damage import damage_aof
+from starling.tools.sim.nodes.aof_damage import damage_aof, repair_aof
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.network import SimLink
+from tests.cluster.node.replication.aof_files import edit, increments
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import (
@@ -17,6 +19,7 @@ from tests.cluster.node.simulated import (
     standalone,
     start_all,
 )
+from tests.cluster.node.single import SingleNode
 
 pytestmark = pytest.mark.slow
 SMALL_BACKLOG = {"appendonly": "yes", "repl_backlog_size": "16kb"}
@@ -137,7 +140,7 @@ def test_a_damaged_aof_never_replaces_an_intact_copy(kind, acks, index, then):
     damaged.start()
     assert logged(damaged, "Wrong AOF checksum")
     shard.run(500)
-    if then == "restart":  # The node has appended a checksum that matches the damaged file.
+    if then == "restart":
         shard.restart(damaged)
     start_all(each for each in shard.replicas if not each.world.alive)
     shard.until(lambda: any(each.core.serving[0] for each in shard.alive()), 15_000)
@@ -197,10 +200,9 @@ def test_an_edited_replica_serves_only_after_a_takeover():
     shard.assert_nothing_lost()
 
 
-@pytest.mark.parametrize("edit", ["delete-command", "cut-end"])
-def test_a_takeover_keeps_an_edit_although_the_primary_has_stopped_waiting(edit):
+def test_a_takeover_keeps_a_cut_although_the_primary_has_stopped_waiting():
     shard = killed_shard("sharded", "0")
-    assert damage_aof(shard.primary, edit)
+    assert damage_aof(shard.primary, "cut-end")
     shard.written.pop()
     shard.primary.start()
     shard.settle()
@@ -209,12 +211,70 @@ def test_a_takeover_keeps_an_edit_although_the_primary_has_stopped_waiting(edit)
     shard.assert_nothing_lost()
 
 
-def test_a_shard_whose_copies_are_all_damaged_returns_by_itself():
-    shard = killed_shard("unsharded", "1")
-    assert all(damage_aof(each, "delete-command") for each in shard.hosts)
+@pytest.mark.parametrize("others", ["damaged", "down"])
+def test_a_primary_without_an_intact_copy_stops_until_the_repair_keeps_its_edit(others):
+    shard = killed_shard("unsharded", "1") if others == "damaged" else killed_shard("sharded", "0")
+    started = shard.hosts if others == "damaged" else [shard.primary]
+    assert all(damage_aof(each, "delete-command") for each in started)
     shard.written.pop()
+    for _ in range(2):
+        start_all(each for each in started if not each.world.alive)
+        shard.until(lambda: not shard.primary.world.alive, 15_000)
+        assert "starling check-aof --fix" in "".join(shard.primary.world.lines[-3:])
+    repair_aof(shard.primary)
+    start_all(each for each in shard.hosts if not each.world.alive)
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("index", [0, 1])
+def test_a_wrong_length_costs_nothing_beside_an_intact_copy(index):
+    shard = killed_shard("unsharded", "1")
+    damaged = [shard.primary, shard.replica][index]
+    edit(damaged, b"$5\r\nRPUSH", b"$5000\r\nRPUSH")
+    name = increments(damaged)[-1]
+    before = damaged.disk.contents[name]
     start_all(shard.hosts)
     shard.assert_nothing_lost()
+    assert shard.owner() is not damaged and damaged.disk.contents[name] == before
+
+
+def test_a_cluster_primary_without_replicas_stops_until_the_repair():
+    single = SingleNode(cluster_enabled="yes", appendonly="yes")
+    single.connect().send(b"CLUSTER ADDSLOTSRANGE 0 16383\r\n", wait_ms=3000)
+    single.connect().send(b"SET k right\r\n")
+    single.world.kill()
+    edit(single, b"right", b"wrong")
+    with pytest.raises(StartError, match=r"Wrong AOF checksum.*starling check-aof --fix"):
+        single.start()
+    repair_aof(single)
+    single.restart()
+    single.simulation.run_for(3000)
+    assert single.connect().send(b"GET k\r\n") == b"$5\r\nwrong\r\n"
+
+
+@pytest.mark.parametrize("then", ["sync", "promotion"])
+def test_a_damaged_standalone_replica_serves_only_its_primary_s_data(then):
+    cluster = standalone(2, appendonly="yes", repl_diskless_sync_delay="0")[0]
+    primary, replica = cluster.hosts
+    replica.call("REPLICAOF", primary.host, str(PORT))
+    cluster.run(3000)
+    primary.call("SET", "k", "right")
+    cluster.run(1500)
+    replica.crash()
+    edit(replica, b"right", b"wrong")
+    primary.world.pause()
+    options = cluster.options(**replica.settings)
+    options.replicaof = primary.host, PORT
+    cluster.options = lambda **_: options
+    replica.start()
+    assert b"MASTERDOWN" in repr(replica.call("GET", "k")).encode()
+    if then == "promotion":
+        cluster.client(replica.host).send("REPLICAOF", "NO", "ONE")
+        cluster.until(lambda: not replica.world.alive, 1000)
+        return
+    primary.world.resume()
+    cluster.until(lambda: replica.call("GET", "k") == b"right", 10_000)
+    cluster.until(lambda: "appendonlydir/appendonly.aof.manifest.kept-1" in replica.disk.contents, 5000)
 
 
 @pytest.mark.parametrize("kind", ["cluster", "standalone"])

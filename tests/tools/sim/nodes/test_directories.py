@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from starling.tools.sim.nodes.aof_damage import DAMAGES, damage_aof
+from starling.tools.sim.nodes.aof_damage import DAMAGES, damage_aof, repair_aof
 from starling.tools.sim.nodes.cluster import SimCluster
 
 
@@ -60,6 +60,8 @@ def test_a_damaged_aof_loads_other_data(damage, results):
         _, host = standalone("a0", "b0")
         host.crash()
         assert damage_aof(host, damage, rng)
+        if damage != "cut-end":
+            repair_aof(host)
         host.start()
         found.add(elements_of(host))
     assert found == results
