@@ -6,12 +6,15 @@ import subprocess
 
 import pytest
 
+from starling.protocol.keyslot import key_slot
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
 from tests.support.process import CLI
 from tests.support.waiting import until
 
-KEYS = 300
+SLOTS = range(5361, 5461)
+"""What is left of the first shard. A whole one would take `fix` a minute on a busy machine."""
+KEYS = [key for key in (b"key%d" % number for number in range(20_000)) if key_slot(key) in SLOTS]
 
 
 def starling(*args):
@@ -35,14 +38,12 @@ def advised(folder, subcommand):
 def test_the_keys_of_a_given_up_shard_can_be_restored(tmp_path, write_acks):
     options = Options(replicas=1, write_acks=write_acks, directives={"appendonly": "yes"})
     with Cluster(tmp_path, options) as cluster:
-        with cluster.client() as client:
-            for number in range(KEYS):
-                client.set(f"key{number}", number)
-        primary = cluster.primaries()[0]
+        primary = cluster.primary_of(KEYS[0])
         shard = cluster.shard_of(primary)
         entry = next(node for node in cluster.primaries() if node not in shard)
         where = f"127.0.0.1:{entry.port}"
-        cluster.move_slots(5300, primary, entry, "atomic")  # Nodes save each slot that `fix` assigns.
+        cluster.move_slots(SLOTS.start, primary, entry, "atomic")
+        primary.admin.call_all([("SET", key, key) for key in KEYS])
         for node in shard:
             node.pause()
         asked = starling("fix", where, "--with-unreachable-primaries")
@@ -54,7 +55,7 @@ def test_the_keys_of_a_given_up_shard_can_be_restored(tmp_path, write_acks):
         done = starling(*advised(tmp_path, "restore"), "--yes")
         assert done.returncode == 0, done.stdout
         with cluster.client(entry) as client:
-            assert [int(client.get(f"key{number}")) for number in range(KEYS)] == [*range(KEYS)]
+            assert [*map(client.get, KEYS)] == KEYS
         if write_acks:
             done = starling(*advised(tmp_path, "fix"))
             assert done.returncode == 0, done.stdout

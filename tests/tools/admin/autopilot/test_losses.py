@@ -100,6 +100,20 @@ def test_a_forced_failover_with_write_acks_does_not_ask(starling, is_down):
     assert not starling(shard, f"failover {at(shard.replica)} --force", code=0).err
 
 
+@pytest.mark.parametrize("shards", [1, 3])
+def test_a_forced_failover_does_not_promote_a_replica_that_was_left_out(starling, shards):
+    shard = written(shards=shards, real_defaults=True)
+    shard.replica.crash()
+    shard.run(TIMEOUT_MS)
+    shard.write()
+    shard.primary.crash()
+    shard.replica.start()
+    shard.run(2 * TIMEOUT_MS)
+    starling(shard, f"failover {at(shard.replica)} --force", code=1)
+    shard.primary.start()
+    shard.assert_nothing_lost()
+
+
 def test_a_takeover_on_a_serving_primary_is_refused_without_a_question(starling):
     shard = written()
     error = starling(shard, f"failover {at(shard.primary)} --takeover", code=1).err
