@@ -116,8 +116,10 @@ class FileClaims:
         options.appenddirname = self._aof_folder or options.appenddirname  # A failed CONFIG SET resets it.
         self._release_unused(writes_snapshot=writes_snapshot)
         if self.seen_snapshot is None:
+            is_renamed = self._owner is not None
             self.note_snapshot()
-            self._writer.wait(_WAIT_MS)
+            if is_renamed:  # Until then, a restart with the new `dbfilename` would not find the AOF.
+                self._writer.wait(_WAIT_MS)
 
     def _release_unused(self, *, writes_snapshot: bool) -> None:
         aof = self._aof_name(self._aof_folder)
