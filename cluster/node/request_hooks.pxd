@@ -20,6 +20,7 @@ cdef class NodeRequestHooks:
 
     @cython.locals(aof_buffer=AofBuffer)
     cpdef before_reply(self)
+    cdef bint _awaits_base(self) except -1
     @cython.locals(server=Server, always_syncs=cython.bint)
     cdef _flush_aof(self)
     cdef _wait_for_data_layout(self, object cluster)

@@ -11,6 +11,7 @@ from typing import Protocol
 from starling.cluster.core.data.count import Count
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.migration.keys.migrate import Transfers
+from starling.cluster.node.persistence.aof import WAITING
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -74,8 +75,17 @@ class NodeRequestHooks:
         aof_buffer = self._server.aof_buffer
         if aof_buffer.pending:
             self._flush_aof()
-        if self._unstored.waiting and (not aof_buffer.pending or aof_buffer.error):
+        if self._unstored.waiting and (aof_buffer.error or not (aof_buffer.pending or self._awaits_base())):
             self._unstored.release()
+
+    def _awaits_base(self) -> bool:
+        """Whether this standalone primary was promoted so soon after a full sync that a restart would not
+        load its new AOF yet. In a cluster, write acks cover that.
+        """
+        if self._server.core is not None or self._aof.state != WAITING:
+            return False
+        replication = self._server.replication
+        return replication.primary is None and not replication.is_enabling_aof and self._aof.always_syncs()
 
     def _flush_aof(self) -> None:
         server = self._server

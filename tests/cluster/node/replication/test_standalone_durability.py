@@ -1,0 +1,45 @@
+"""Tests that by default, the disk of a standalone primary has every write that it has acknowledged."""
+
+import pytest
+
+from starling.tools.sim.nodes.cluster import NoReplyError
+from tests.cluster.node.simulated import hold_children, power_off, restart, standalone
+
+
+def pair():
+    cluster, (primary, replica) = standalone(2, real_defaults=True, repl_diskless_sync_delay="0")
+    primary.call("SET", "a", "1")
+    replica.call("REPLICAOF", primary.host, str(primary.node.options.port))
+    return cluster, primary, replica
+
+
+@pytest.mark.parametrize("end", ["kill", "power cut", "SHUTDOWN", "SHUTDOWN NOSAVE"])
+def test_a_restarted_primary_has_all_writes_and_passes_them_on(end):
+    cluster, primary, replica = pair()
+    for expected in (2, 3, 4):
+        assert primary.call("INCR", "a") == expected
+        if end == "power cut":
+            power_off([primary], cluster.simulation.random)
+        elif end != "kill":
+            cluster.send(primary.host, *end.split())
+            cluster.until(lambda: not primary.world.alive, 15_000)
+        restart(primary)
+        assert primary.call("GET", "a") == b"%d" % expected
+        cluster.until(lambda: replica.call("GET", "a") == primary.call("GET", "a"), 10_000)
+
+
+def test_a_replica_that_is_promoted_just_after_its_sync_acknowledges_only_stored_writes():
+    cluster, _, replica = pair()
+    release = hold_children(replica)
+    cluster.until(lambda: replica.node.persistence.aof_rewriter.is_running, 10_000)
+    replica.call("REPLICAOF", "NO", "ONE")
+    client = cluster.client(replica.host)
+    with pytest.raises(NoReplyError):
+        client.call("INCR", "a")
+    assert replica.call("PUBLISH", "__sentinel__:hello", "x") == 0
+    assert replica.call("GET", "b") is None
+    release()
+    assert client.reply() == 2
+    power_off([replica], cluster.simulation.random)
+    restart(replica)
+    assert replica.call("GET", "a") == b"2"
