@@ -43,6 +43,11 @@ class AofBytes(NamedTuple):
     size_bytes: int
     synced_bytes: int | None
 
+    def prefix(self, size_bytes: int) -> AofBytes:
+        return AofBytes(
+            lambda start, end: self.read(start, max(start, min(end, size_bytes))), size_bytes, None
+        )
+
     def parts(self, start: int, end: int) -> Iterator[bytes]:
         return (self.read(at, min(end, at + PART_BYTES)) for at in range(start, end, PART_BYTES))
 

@@ -142,7 +142,7 @@ class AofLoader:
         self._judge(file, verdict, is_last=is_last)
         end = yield from self._replay(file, data, start, verdict.good_bytes)
         if end < verdict.good_bytes and not self.is_partial:  # A checksum has followed the torn part.
-            verdict = yield from examine(data._replace(size_bytes=end), start, self.crc)
+            verdict = yield from examine(data.prefix(end), start, self.crc)
             verdict.error, verdict.is_torn = CorruptAof(end, "MULTI without EXEC"), True
             self._judge(file, verdict, is_last=is_last)
         if self.damage:

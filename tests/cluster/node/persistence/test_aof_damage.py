@@ -3,6 +3,7 @@
 import random
 import re
 from pathlib import Path
+from zlib import crc32
 
 import pytest
 
@@ -229,6 +230,19 @@ def test_without_extended_attributes_the_policy_says_what_may_be_torn(tmp_path, 
     whole = node.files[INCREMENT]
     data = node.start(node.files | {INCREMENT: whole[:512] + bytes(512) + whole[1024:]})
     assert data == (None if policy == "always" and later else node.states[1])
+
+
+def test_a_checksum_inside_an_open_transaction_does_not_keep_it(tmp_path):
+    node = Node(tmp_path)
+    node.start(node.files)
+    tail = encode_command([b"MULTI"]) + encode_command([b"DEL", b"a"])
+    tail += checksum_line(crc32(tail, node.single.node.persistence.aof.annotations.crc))
+    assert node.start(node.files | {INCREMENT: node.files[INCREMENT] + tail}) == node.states[-1]
+    assert node.single.disk.contents[f"{INCREMENT}.cut"] == tail
+    node.single.start()
+    node.single.connect().send(b"SET later 1\r\n")
+    node.single.restart()
+    assert node.single.connect().send(b"EXISTS a later\r\n") == b":2\r\n"
 
 
 def test_a_second_torn_tail_does_not_replace_the_first(tmp_path):
