@@ -4,9 +4,11 @@ import errno
 
 import pytest
 
+from starling.tools.sim.nodes.aof_damage import repair_aof
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.filesystem import os_error
 from starling.tools.sim.nodes.injection import injected
+from tests.cluster.node.replication.aof_files import edit
 from tests.cluster.node.replication.shard import data_files, put_files
 from tests.cluster.node.simulated import standalone
 
@@ -144,6 +146,7 @@ def test_the_base_file_of_another_node_needs_a_full_sync(rewrite):
     primary.crash()
     base = "appendonlydir/appendonly.aof.1.base.rdb"
     primary.disk.contents[base] = source.disk.contents[base]
+    repair_aof(primary)
     primary.start()
     cluster.run(3000)
     assert replica.call("GET", "restored") == b"1"
@@ -180,7 +183,7 @@ def test_a_base_file_without_a_checksum_needs_a_full_sync():
     primary.call("SET", "k", "hello")
     replicate(cluster, replica, primary)
     replica.crash()
-    put_files(replica, {name: data.replace(b"hello", b"jello") for name, data in data_files(replica).items()})
+    edit(replica, b"hello", b"jello", next(name for name in replica.disk.contents if ".base." in name))
     replica.start()
     assert replica.call("GET", "k") == b"jello"
     replicate(cluster, replica, primary)
