@@ -52,11 +52,8 @@ def test_the_keys_of_a_given_up_shard_can_be_restored(tmp_path, write_acks):
         assert "All 16384 slots covered" in done.stdout
         for node in shard:
             node.resume()
-        done = starling(*advised(tmp_path, "restore"), "--yes")
+        done = starling(*advised(tmp_path, "fix" if write_acks else "restore"), "--yes")
         assert done.returncode == 0, done.stdout
         with cluster.client(entry) as client:
             assert [*map(client.get, KEYS)] == KEYS
-        if write_acks:
-            done = starling(*advised(tmp_path, "fix"))
-            assert done.returncode == 0, done.stdout
         until("a healthy cluster", lambda: starling("check", where).returncode == 0)

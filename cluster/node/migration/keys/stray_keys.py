@@ -117,7 +117,8 @@ class StrayKeys:
             self._log(
                 "warning",
                 f"This node keeps its keys of {kept} slots that others now own, and shows them as importing. "
-                f"`starling fix {core.me.client_address}` returns them to the cluster and closes the slots",
+                f"So instead of the restore, run `starling fix {core.me.client_address}`, which returns the "
+                "keys to the cluster and closes the slots",
             )
 
     def _delete(self, slots: list[int]) -> None:
