@@ -255,6 +255,20 @@ def test_the_same_holds_if_it_returns_as_a_new_node():
     assert "cluster_lost_writes_age_ms" in cluster_info(shard.replica)
 
 
+def test_a_member_with_the_hostname_of_the_only_copy_does_not_show_that_its_disk_is_lost():
+    shard = formed()
+    for host in shard.primary, shard.replica:
+        host.settings |= {"cluster_announce_hostname": "first-shard"}
+        config_set([host], "cluster-announce-hostname", "first-shard")
+    shard.run(TIMEOUT_MS)
+    leave_primary_alone(shard)
+    shard.primary.crash()
+    shard.replica.start()
+    shard.run(6 * TIMEOUT_MS)
+    shard.primary.start()
+    shard.assert_nothing_lost()
+
+
 @pytest.mark.parametrize("acks", ["auto", "1"])
 @pytest.mark.parametrize("mode", [(), ("FORCE",)])
 @pytest.mark.parametrize("shards", [1, 2, 3])

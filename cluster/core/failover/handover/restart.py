@@ -26,7 +26,7 @@ from starling.cluster.core.data.migration_records import HANDED_OVER, Phase, slo
 from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.core.failover.handover.manual import ManualFailover
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
-from starling.cluster.core.failover.write_acks.lost_disks import has_lost_its_disk
+from starling.cluster.core.failover.write_acks.lost_disks import replacement_of
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
@@ -153,7 +153,7 @@ class Restart:
         return {peer.node_id for peer in known if not (self._has_left(peer) or self._has_lost_its_disk(peer))}
 
     def _has_lost_its_disk(self, peer: Peer) -> bool:
-        return has_lost_its_disk(self._env, self._members, peer, self._started_ms)
+        return replacement_of(self._env, self._members, peer, self._started_ms) is not None
 
     def _has_left(self, peer: Peer) -> bool:
         """Returns whether an in-sync replica was reset or moved to another shard. This restarted primary need

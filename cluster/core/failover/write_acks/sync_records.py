@@ -30,7 +30,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from starling.cluster.core.failover.write_acks.lost_disks import has_lost_its_disk
+from starling.cluster.core.failover.write_acks.lost_disks import replacement_of
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
@@ -162,14 +162,15 @@ class SyncRecords:
             return False
         has_won = candidate is primary and candidate.config_epoch > record.config_epoch
         copies = record.primary_id, *record.members
-        return not (has_won or candidate.node_id in copies or self._are_lost(copies))
+        return not (has_won or candidate.node_id in copies or all(map(self._is_lost, copies)))
 
-    def _are_lost(self, node_ids: Iterable[str]) -> bool:
-        """Returns whether `cluster-write-acks auto` gives up on these in-sync copies."""
-        return self._env.settings.acks_alone and all(
-            peer is not None and has_lost_its_disk(self._env, self._members, peer, peer.failed_since_ms)
-            for peer in map(self._members.get, node_ids)
-        )
+    def _is_lost(self, node_id: str) -> bool:
+        """Returns whether `cluster-write-acks auto` gives up on this in-sync copy."""
+        peer = self._members.get(node_id)
+        if peer is None or not self._env.settings.acks_alone:
+            return False
+        new = replacement_of(self._env, self._members, peer, peer.failed_since_ms)
+        return new is not None and not new.is_replica  # A replica may only be loading its old files.
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
         """Records our vote for `candidate` to take these slots from `primary`. The caller saves nodes.conf.
