@@ -227,10 +227,13 @@ def leave_primary_alone(shard):
     return kept
 
 
-def test_the_replica_with_the_most_data_replaces_an_only_copy_that_returns_empty():
+@pytest.mark.parametrize("absent_ms", [0, 4 * TIMEOUT_MS])
+def test_the_replica_with_the_most_data_replaces_an_only_copy_that_returns_empty(absent_ms):
     shard = formed(replicas=2)
     shard.written = leave_primary_alone(shard)
     shard.restart(shard.primary, files={})
+    shard.run(absent_ms + 50)
+    assert is_down(shard.primary.call("RPUSH", KEY, "would erase the replicas"))
     start_all(shard.replicas)
     take_over(shard, shard.replica)
     shard.assert_nothing_lost()

@@ -10,7 +10,7 @@ write. A report from one of them is decisive if it has not restarted, or has pro
 (data/saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of
 them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for
 one node timeout. So does a primary that has handed over all its slots, or that was the only in-sync copy and
-lacks a proof.
+lacks a proof, unless it has no data at all.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -409,13 +409,13 @@ class Restart:
         # list of voters, a re-election settles that, so we need not wait.
         may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
         is_settled = (bool(up_to_date) or self._local_copy.data.state.is_complete) and not may_be_replaced
-        needed = missing & self._in_sync_ids()
+        needed = missing & self._in_sync_ids() or self._last_copies(missing)
         if needed and self._is_strict() and not (is_settled or self._is_drained()):
             if waited_ms > self._timeout_ms():
                 self.needs_operator = any(self._members.peers[each].failing for each in needed)
                 self._log(
                     "warning",
-                    f"Not serving until in-sync replica {', '.join(sorted(needed))} is back: it may have "
+                    f"Not serving until replica {', '.join(sorted(needed))} is back: it may have "
                     "acknowledged writes that this node lacks. CLUSTER FAILOVER TAKEOVER here gives them up.",
                 )
             return True
@@ -424,6 +424,13 @@ class Restart:
         if any(self._data(each).state.is_complete for each in better):
             return bool(missing) and waited_ms < RECONNECT_MS
         return any(waited_ms < self._report_timeout_ms(self._members.peers[each]) for each in missing)
+
+    def _last_copies(self, missing: set[str]) -> set[str]:
+        """Returns the missing replicas if we were the only in-sync copy, and have returned without data."""
+        is_empty = (self.loaded or NO_DATA).content is Content.NOTHING and self._in_sync.is_only_copy()
+        if not is_empty or any(self._data(each).content is not Content.NOTHING for each in self._reports):
+            return set()
+        return {each for each in missing if not self._has_lost_its_disk(self._members.peers[each])}
 
     def _awaits_upgrade(self, better: list[str]) -> bool:
         """Returns whether a refused replica may have the only best copy. It cannot be asked to take over, and
