@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-JOINING_LAG_MS = 250
-"""Writes wait for a replica outside the in-sync set once it needs at most this long to acknowledge one."""
-
 
 class Progress:
     """How far one replica has come."""
@@ -66,9 +63,9 @@ class ReplicaProgress:
         """Forgets the other replicas, which may return with less data."""
         self._by_node = {key: each for key, each in self._by_node.items() if key in node_ids}
 
-    def is_close(self, node_id: str) -> bool:
+    def is_close(self, node_id: str, lag_ms: int) -> bool:
         """Returns whether a replica keeps up well enough to join the in-sync set."""
-        is_quick = self.has_acked(node_id) and self.of(node_id).lag_ms <= JOINING_LAG_MS
+        is_quick = self.has_acked(node_id) and self.of(node_id).lag_ms <= lag_ms
         return is_quick and node_id not in self.late and node_id not in self.leaving
 
     def has_acked(self, node_id: str, offset: int = 0) -> bool:

@@ -515,7 +515,9 @@ class WriteAcks:
         if not core.settings.acks_alone:
             return set()
         progress.keep_only(online | self._awaited())
-        return {*filter(progress.is_close, online - members - {core.autopilot.leaving_replica})}
+        outside = online - members - {core.autopilot.leaving_replica}
+        # The margin keeps a replica that is barely fast enough from joining and leaving in turn.
+        return {each for each in outside if progress.is_close(each, late_ms * 3 // 4)}
 
     def _report_writable(self) -> None:
         """Records the last step of a failover: this promoted node can acknowledge writes."""

@@ -122,16 +122,17 @@ def test_a_write_waits_for_a_replica_that_stalls_briefly():
     assert shard.replica.call("LRANGE", KEY, "0", "2") == shard.written
 
 
-def test_a_replica_joins_a_primary_that_never_stops_writing():
+@pytest.mark.parametrize("latency_ms", [5, 150])
+def test_a_replica_joins_a_primary_that_never_stops_writing(latency_ms):
     shard = formed()
     shard.replica.crash()
     shard.write()
-    shard.network.conditions = Conditions(latency_us=5000)
+    shard.network.conditions = Conditions(latency_us=1000 * latency_ms)
     shard.replica.start()
     client = Connection(shard, shard.primary)
-    for _ in range(4000):
+    for _ in range(2000):
         client.send("INCR", f"{KEY}:counter")
-        shard.run(1)
+        shard.run(5)
     assert in_sync(shard.primary) == {shard.replica}
     assert client.replies == [*range(1, len(client.replies) + 1)]
 
