@@ -328,7 +328,7 @@ class Components:
         self.id_check.update()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
-        self.auto_switch.restore(is_allowed=loaded.allows_auto_acks)
+        self.auto_switch.set(is_allowed=loaded.allows_auto_acks)
         self._state.identity.restore()
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
@@ -385,6 +385,7 @@ class Components:
             self.records.reset()
             self._state.local_copy.keep_in_sync(())
         self.agreement.reset()
+        self.auto_switch.set(is_allowed=False)
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()

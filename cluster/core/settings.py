@@ -138,10 +138,10 @@ class Settings:
         self.wants_auto_acks = value == AUTO
         self.write_acks = value if self.allows_auto_acks else max(0, value)
 
-    def allow_auto_acks(self) -> None:
-        self.allows_auto_acks = True
+    def allow_auto_acks(self, *, is_allowed: bool) -> None:
+        self.allows_auto_acks = is_allowed
         if self.wants_auto_acks:
-            self.write_acks = AUTO
+            self.set_write_acks(AUTO)
 
     @property
     def acks_alone(self) -> bool:

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from starling.protocol.gossip.capabilities import RELEASE_1_4
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, RELEASE_1_4
 from starling.tools.sim.nodes.network import Conditions
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
@@ -318,6 +318,13 @@ def test_it_acts_as_0_until_the_last_member_is_upgraded_and_never_reverts():
     start_all(shard.hosts[:-1])
     shard.assert_nothing_lost()
     assert acks() == "auto"
+
+
+def test_a_node_that_is_reset_does_not_take_the_switch_to_its_next_cluster():
+    shard = formed()
+    assert shard.replica.call("CLUSTER", "RESET", "HARD") == b"OK"
+    assert shard.replica.node.core.me.capabilities == ALL_CAPABILITIES
+    assert not shard.replica.node.core.settings.write_acks
 
 
 def test_a_node_that_joins_while_a_member_is_dead_learns_that_auto_is_in_effect():

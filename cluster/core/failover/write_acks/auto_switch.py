@@ -1,7 +1,8 @@
 """Puts `cluster-write-acks auto` into effect once no member runs release 1.4.
 
 Until then a node may return to 1.4, which would replicate asynchronously while the voters still go by its
-in-sync record. The switch is saved, and nodes learn of it from each other, so it never reverts.
+in-sync record. The switch is saved, and nodes learn of it from each other, so it never reverts
+until a node leaves the cluster.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ class AutoSwitch:
     _members: parts.Members
     _slot_map: parts.SlotMap
 
-    def restore(self, *, is_allowed: bool) -> None:
-        if is_allowed:
-            self._env.settings.allow_auto_acks()
-            self._members.me.capabilities = (self._members.me.capabilities or 0) | AUTO_ACKS_IN_EFFECT
+    def set(self, *, is_allowed: bool) -> None:
+        self._env.settings.allow_auto_acks(is_allowed=is_allowed)
+        others = (self._members.me.capabilities or 0) & ~AUTO_ACKS_IN_EFFECT
+        self._members.me.capabilities = others | AUTO_ACKS_IN_EFFECT * is_allowed
 
     def _is_pending(self) -> bool:
         return self._env.settings.wants_auto_acks and not self._env.settings.allows_auto_acks
@@ -42,7 +43,7 @@ class AutoSwitch:
         has_role = self._members.me.is_replica or self._slot_map.can_be_failed_over()
         is_known = any(peer.supports(AUTO_ACKS_IN_EFFECT) for peer in self._members.others)
         if is_known or (has_role and not self.waits_for()):
-            self.restore(is_allowed=True)
+            self.set(is_allowed=True)
             self._outbox.trace("notice", "cluster-write-acks auto is now in effect.")
             self._outbox.save(durable=True)
             self._outbox.emit(InSyncChanged())
