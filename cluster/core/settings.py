@@ -149,6 +149,11 @@ class Settings:
         return self.write_acks == AUTO
 
     @property
+    def uses_replica_leases(self) -> bool:
+        """With `auto` too, or a forced failover would wait a node timeout for the old primary's lease."""
+        return self.fast_failover or self.acks_alone
+
+    @property
     def required_replicas(self) -> int:
         return max(0, self.write_acks)
 

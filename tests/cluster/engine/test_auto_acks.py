@@ -197,7 +197,7 @@ def test_a_primary_that_was_alone_does_not_wait_for_its_replica_after_a_restart(
 
 def test_a_primary_that_only_proposed_to_be_alone_still_waits_for_its_replica():
     shard = formed()
-    shard.isolate(shard.primary)
+    shard.isolate(shard.primary, shard.replica)
     shard.replica.crash()
     Connection(shard, shard.primary).send("RPUSH", KEY, "unacknowledged")
     shard.until(lambda: shard.primary.node.core.proposed_in_sync == (shard.primary.node_id,), TIMEOUT_MS)
@@ -284,6 +284,21 @@ def test_a_manual_failover_works_with_any_number_of_shards(shards, mode, acks):
         shard.until(lambda: in_sync(successor) == {other}, 1000)  # noqa: B023 - called at once
         shard.write()
         shard.run(2 * TIMEOUT_MS)
+    shard.assert_nothing_lost()
+
+
+@pytest.mark.parametrize(
+    ("shards", "mode"), [(3, "FORCE"), (3, "TAKEOVER"), (2, "TAKEOVER"), (1, "TAKEOVER")]
+)
+def test_an_operator_replaces_a_dead_primary_without_waiting_for_the_node_timeout(shards, mode):
+    shard = formed(shards, cluster_node_timeout="15000")
+    shard.run(2000)
+    shard.primary.crash()
+    assert shard.replica.call("CLUSTER", "FAILOVER", mode) == b"OK"
+    take_over(shard, shard.replica, 1000)
+    assert timed_write(shard) < 1500
+    shard.primary.start()
+    shard.until(lambda: in_sync(shard.replica) == {shard.primary}, 10_000)
     shard.assert_nothing_lost()
 
 

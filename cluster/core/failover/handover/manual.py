@@ -108,7 +108,9 @@ class ManualFailover:
         if mode == "TAKEOVER":
             self._outbox.trace("warning", "Taking over the master (user request).")
             self._config_epoch.take_above(primary)
-            self._candidate.take_over(primary, self._me.config_epoch)
+            # An override does not wait a node timeout for the reads of a primary that is most likely dead.
+            skips_lease = self._env.settings.acks_alone
+            self._candidate.take_over(primary, self._me.config_epoch, succeeds_replica_lease=skips_lease)
             return
         self._begin(forced=mode == "FORCE")
         self._outbox.trace("warning", f"{'Forced' if mode else 'Manual'} failover user request accepted.")

@@ -261,10 +261,14 @@ class VoterAgreement:
     def _check_overrides(self) -> None:
         """Gives up a list that has no majority without voters that the operator has replaced or forgotten."""
         voters = self._voters
-        if voters.can_reach_majority():
+        absent = {*voters.failing_ids}
+        if self._is_overridden and self._settings.acks_alone and voters.needs_every_vote():
+            # In a cluster this small, a takeover is the only way to replace a dead primary.
+            absent |= {*voters.ids}.difference(self._members.primary_ids)
+        if 2 * len(absent) < len(voters.ids):
             self._is_overridden &= voters.ids != self._members.primary_ids
         elif 2 * len(self._members.failing_primaries) < len(self._members.primary_ids):
-            lost = {*voters.failing_ids}.difference(self._members.primary_ids, self._management.removed)
+            lost = absent.difference(self._members.primary_ids, self._management.removed)
             if any(self._is_overridden or each not in self._members.peers for each in lost):
                 self._suspend()
 

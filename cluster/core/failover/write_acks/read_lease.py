@@ -6,9 +6,9 @@ successor can have acknowledged a write. It rests on one of two promises, both g
 - A *voter lease* lasts for the node timeout. When a majority acks, none of those voters knows of a successor,
   and they reject a successor's in-sync record for that long. This primary is part of that majority, and its
   successor inherits its vote. The successor therefore does not count itself for the same period.
-- A *replica lease* (cluster-fast-failover) lasts for at most a second, and needs every in-sync replica. Only
-  they can be elected, and a promoted one proposes no record until its promise ends. It can be so short
-  because renewing it takes one probe per replica, and not one per voter.
+- A *replica lease* (`auto` or cluster-fast-failover) lasts for at most a second, and needs every in-sync
+  replica. Only they can be elected, and a promoted one proposes no record until its promise ends. It can be
+  so short because renewing it takes one probe per replica, and not one per voter.
 
 Our in-sync record says which lease we have, so the votes tell our successor. It then asks the voters to skip
 their wait. While a new record is not agreed, the successor may go by either, so we need the leases of both.
@@ -95,7 +95,7 @@ class ReadLease:
     def may_rely_on(self, members: tuple[str, ...]) -> bool:
         """Returns whether these replicas renew their promises in time for a replica lease."""
         return (
-            self._settings.fast_failover
+            self._settings.uses_replica_leases
             and bool(members)
             and all(self._replica_promise(each).after(5) > self._env.now_ms for each in members)
         )
@@ -106,8 +106,8 @@ class ReadLease:
     def deadline_ms(self) -> int | None:
         if not (self._settings.write_acks and self._slot_map.can_be_failed_over()):
             return None
-        due_ms = min(self._next_voters_ms, self._next_replicas_ms)
-        return max(self._env.now_ms, due_ms if self._settings.fast_failover else self._next_voters_ms)
+        replicas_ms = self._next_replicas_ms if self._settings.uses_replica_leases else self._next_voters_ms
+        return max(self._env.now_ms, min(self._next_voters_ms, replicas_ms))
 
     def tick(self) -> None:
         now_ms, voters, me = self._env.now_ms, self._voters, self._me
@@ -123,7 +123,7 @@ class ReadLease:
             for voter in voters.peers:
                 if not (voter.failed or voter is me):
                     self._prober.probe(voter, keeps_retry=True)
-        if settings.fast_failover and now_ms >= self._next_replicas_ms:
+        if settings.uses_replica_leases and now_ms >= self._next_replicas_ms:
             self._next_replicas_ms = now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
             for replica in self._members.replicas_of(me.node_id):
                 # The prober repeats an unanswered probe within a few round trips.

@@ -116,7 +116,7 @@ def test_a_primary_with_slots_waits_until_del_node_is_repeated(starling, moving)
     again = f"del-node {address(primary)} {id_of(replica)}"
     assert f"`starling {again}`" in removed.out
     primary.start()
-    moving.until(lambda: logged(primary, "Not serving until in-sync replica"))
+    moving.until(lambda: logged(primary, "Not serving until replica"))
     assert "has restarted and does not serve yet" in starling(moving.cluster, again, code=1).err
     starling(moving.cluster, f"{again} --yes", code=0)
     moving.until(lambda: core_of(primary).is_ok)
