@@ -19,6 +19,7 @@ from rich.table import Table
 from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.lib.console.drawing import require_matplotlib
 from starling.tools.lib.console.output import out, print_error, say
+from starling.tools.lib.nodes.write_acks import AUTO
 from starling.tools.sim.autopilot.invariants import TRANSITIONS
 from starling.tools.sim.autopilot.run import DURATION_MS as AUTOPILOT_DURATION_MS
 from starling.tools.sim.autopilot.run import try_autopilot
@@ -117,6 +118,14 @@ Timeline = Annotated[
         "--timeline",
         help="Print a timeline of faults, tool commands, node logs and the operations on the first "
         "offending key, for each failing seed or when running a single seed.",
+    ),
+]
+Acks = Annotated[
+    str,
+    typer.Option(
+        metavar="auto|N",
+        help="The nodes' cluster-write-acks. With auto, they also keep the default AOF settings; with a "
+        "number, each seed picks those.",
     ),
 ]
 Search = Annotated[bool, typer.Option("--search", help="Add clients that change indexes and search.")]
@@ -233,12 +242,12 @@ def faults(
 def history(
     seeds: Seeds = 100,
     seed: Seed = 1,
-    acks: Annotated[int, typer.Option(help="The nodes' cluster-write-acks.", min=0, max=1000)] = 1,
+    acks: Acks = AUTO,
     workers: Workers = 0,
     only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(_HISTORY_KINDS)))] = None,
     without: Without = None,
     shards: Annotated[
-        int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=3, max=5)
+        int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=1, max=5)
     ] = None,
     search: Search = False,
     duration_ms: FaultDuration = DURATION_MS,
@@ -253,13 +262,14 @@ def history(
     """
     kinds = select(_kinds(only, _HISTORY_KINDS, "--only"), _kinds(without, _HISTORY_KINDS, "--without"))
     kinds |= {SEARCH} if search else set()
+    number = _number_of(acks, 1000)
     work = partial(
-        try_history, acks=acks, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
+        try_history, acks=number, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
     )
     found, broken = _search("history", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     lost = sum(len(outcome.appends.lost) for outcome in found)
     if as_json:
-        _exit_with_json(broken, seeds=seeds, acks=acks, lost=lost)
+        _exit_with_json(broken, seeds=seeds, acks=AUTO if number is None else number, lost=lost)
     operations = sum(outcome.operations for outcome in found)
     acknowledged = sum(outcome.appends.acknowledged for outcome in found)
     say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations")
@@ -277,6 +287,7 @@ def history(
 def autopilot(
     seeds: Seeds = 100,
     seed: Seed = 1,
+    acks: Acks = AUTO,
     workers: Workers = 0,
     only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(_AUTOPILOT_KINDS)))] = None,
     without: Without = None,
@@ -305,8 +316,11 @@ def autopilot(
     kinds |= {SEARCH} if search else set()
     if search and unsharded:
         raise typer.BadParameter("needs a sharded cluster", param_hint="--search")
+    if (number := _number_of(acks, 2)) == 0 and (search or one_address):
+        raise typer.BadParameter("--search and --one-address need write acks", param_hint="--acks")
     work = partial(
         try_autopilot,
+        acks=number,
         unsharded=unsharded,
         one_address=one_address,
         kinds=kinds,
@@ -445,6 +459,12 @@ def _search(
         for outcome in found if timeline and len(seeds) == 1 else broken:
             _show_outcome(outcome)
     return found, broken
+
+
+def _number_of(acks: str, most: int) -> int | None:
+    if acks != AUTO and not (acks.isdecimal() and int(acks) <= most):
+        raise typer.BadParameter(f"must be auto, or a number from 0 to {most}", param_hint="--acks")
+    return None if acks == AUTO else int(acks)
 
 
 def _kinds(values: list[str] | None, known: Collection[str], option: str) -> list[str]:

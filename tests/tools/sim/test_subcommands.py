@@ -131,6 +131,8 @@ WRONG = {
     "figures --measure nosuch": "'nosuch' is not one of",
     "figures --nodes 100 --measure shards": "'shards' is not one of",
     "history --acks 1001": "--acks",
+    "history --acks all": "--acks",
+    "autopilot --acks 0 --search": "--acks",
     "history --only crash,nosuch": "'nosuch' is not one of",
     "history --without nosuch": "'nosuch' is not one of",
     "power-cuts --appendfsync bogus": "'bogus' is not one of",

@@ -86,7 +86,7 @@ class Administrator:
 
     def _set_shape(self, control: Control, shape: Shape) -> None:
         state = self._state
-        if shape.size > _NODES_MAX or shape.replicas < state.cluster.write_acks:
+        if shape.size > _NODES_MAX or shape.replicas < state.cluster.required_replicas:
             return
         state.note("ADMIN", f"scale to {shape}")
         has_machines_first = self._random.random() < 0.5

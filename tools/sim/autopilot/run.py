@@ -50,6 +50,7 @@ def try_autopilot(
     seed: int,
     kinds: frozenset[str] = DEFAULT,
     *,
+    acks: int | None = None,
     duration_ms: int = DURATION_MS,
     with_timeline: bool = False,
     unsharded: bool = False,
@@ -58,25 +59,27 @@ def try_autopilot(
     """Simulates a self-managing cluster for one seed, and returns the result of the checks.
 
     `kinds` names the enabled operations and faults (see kinds.py), which go on for `duration_ms` after the
-    founding. `one_address` adds plain clients, and always uses write acks.
+    founding. `acks` is as for try_history(). `one_address` adds plain clients, and needs write acks.
     """
-    return simulate(lambda: _Run(_new_state(seed, kinds, unsharded, one_address), duration_ms), with_timeline)
+    return simulate(
+        lambda: _Run(_new_state(seed, kinds, acks, unsharded, one_address), duration_ms), with_timeline
+    )
 
 
-def _new_state(seed: int, kinds: frozenset[str], unsharded: bool, one_address: bool = False) -> ManagedState:
+def _new_state(
+    seed: int, kinds: frozenset[str], acks: int | None, unsharded: bool, one_address: bool
+) -> ManagedState:
     rng = random.Random(f"autopilot {seed}")
-    needs_acks = one_address or SEARCH in kinds
-    acks = int(rng.random() < 0.85 or needs_acks)
-    shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
+    has_no_replicas = rng.random() >= 0.85 and not acks
+    shards, replicas = rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2)))
+    shape = Shape(shards, 0 if has_no_replicas else max(replicas, acks or 0))
     if unsharded:
-        acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
+        shape, kinds = Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
     outage = draw_outage(seed, kinds)
     if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
         shape = Shape(1, 4) if unsharded else Shape(3, 2)
-    if outage and rng.random() < 0.2 and not needs_acks:
-        acks = 0
     spares = rng.choice((0, 1, 1, 2) if shape.size < 8 else (0, 0, 1))
-    has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds - {SEARCH}) == 1)
+    has_memory = "memory" in kinds and acks != 0 and (rng.random() < 0.15 or len(kinds - {SEARCH}) == 1)
     setup = Setup(
         shape,
         spares=spares,

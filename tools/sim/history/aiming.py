@@ -89,8 +89,8 @@ class Aiming:
         self._regrouping.reached(event, host)
         if event == WON:
             self._winners.add(host)
-        # A primary that is alone in its in-sync set acknowledges nothing yet.
-        if not self._event_strikes_left or self._is_striking or (event == AGREED and host.node_id in line):
+        acknowledges_nothing = event == AGREED and host.node_id in line and state.cluster.required_replicas
+        if not self._event_strikes_left or self._is_striking or acknowledges_nothing:
             return
         if rng.random() < self._chance(event, host):
             self._is_striking = True
@@ -129,7 +129,7 @@ class Aiming:
             "regroup": self._regroup,
             "restart-replicas": self._restart_replicas,
             "blocked-replication": self._block_replication,
-            "blackout": self._black_out,
+            "blackout": lambda _: self._faults.black_out(state.running(), 600),
         }
         if (kind := state.draw(self._random, weights)) and host.world.alive and may_disturb(state):
             faults[kind](host)
@@ -158,11 +158,6 @@ class Aiming:
         for each in self._state.shard_of(host):
             if each.core.me.is_replica:
                 self._faults.restart(each, self._random.randint(10, 100))
-
-    def _black_out(self, _: Machine) -> None:
-        self._state.note("FAULT", "blackout")
-        for host in self._state.running():
-            self._faults.restart(host, self._random.randint(10, 600))
 
     def _block_replication(self, primary: Machine) -> None:
         state, rng = self._state, self._random

@@ -16,7 +16,7 @@ from starling.tools.sim.history.network_faults import NetworkFaults
 from starling.tools.sim.history.overlaps import Overlap
 from starling.tools.sim.history.state import POLL_MS, SETTLE_MS, RunState
 from starling.tools.sim.history.supervisor import Supervisor
-from starling.tools.sim.history.survival import may_crash, may_disturb, may_lose
+from starling.tools.sim.history.survival import may_crash, may_disturb, may_lose, may_move
 
 _SHORT_MS, _LONG_MS = (10, 100, 200, 600), (1500, 2200, 3000, 4500)
 """How long a node stays away: unnoticed, or until its failover or even its removal."""
@@ -64,6 +64,7 @@ class Faults:
         }
         self._of_many: _Table = {
             "zone-loss": (3, _ANY_MS, self._lose_zone),
+            "blackout": (3 * state.any_crash, _ANY_MS, self._black_out_some),
             "sigterm": (2, (100, 600, 1500), self._terminate_many),
             "stale-dns": (1, _ANY_MS, lambda machine, _: network.hide_name(machine)),
             "hanging-resolver": (1, sickness.DURATIONS_MS, lambda _, ms: sickness.hang_resolver(state, ms)),
@@ -185,6 +186,17 @@ class Faults:
             self._lose_files(machine)
         return True
 
+    def black_out(self, machines: Collection[Machine], longest_ms: int) -> None:
+        """Kills nodes at the same instant, and restarts them in any order."""
+        self._state.note("FAULT", "blackout")
+        for machine in machines:
+            self.restart(machine, self._random.randint(10, longest_ms))
+
+    def _black_out_some(self, machine: Machine, longest_ms: int) -> None:
+        rng, running = self._random, self._state.running()
+        some = rng.sample(running, rng.randint(1, len(running)))
+        self.black_out(rng.choice((running, self._state.shard_of(machine), some)), longest_ms)
+
     def _lose_files(self, machine: Machine) -> None:
         rng, disk, both = self._random, machine.disk, ("appendonly", "dump")
         older = self._backups.get(machine.node_id, {}) if rng.random() < 0.5 else {}
@@ -215,13 +227,13 @@ class Faults:
             self.supervisor.terminate(machine, downtime_ms + rng.uniform(0, 500))
 
     def _change_address(self, machine: Machine, downtime_ms: int) -> None:
-        if self.restart(machine, downtime_ms):
+        if self.restart(machine, downtime_ms) and may_move(self._state, machine):
             self.network.move(machine)
 
     def _swap_with_other_cluster(self) -> None:
         """Restarts a node of each cluster at the other's address."""
         state, rng = self._state, self._random
-        ours = [each for each in state.running() if may_crash(state, each)]
+        ours = [each for each in state.running() if may_crash(state, each) and may_move(state, each)]
         theirs = [each for each in state.machines(OTHER) if each.is_up and each.is_member]
         if not (ours and theirs and may_disturb(state)):
             return

@@ -23,13 +23,14 @@ AIMED = {
     "blocked-replication": "replication links carry nothing, while the bus and the clients work",
     "restart-replicas": "all replicas of a shard are killed, and restart at once",
     "slow-rewrite": "AOF rewrites take up to 5 s",
-    "blackout": "at an event, all nodes are killed, if they have appendfsync always",
+    "blackout": "with appendfsync always, any set of nodes is killed at once, and all nodes at an event",
 }
 OUTAGES = {
     "sick-disk": "a disk is full, read-only, slow or hanging, or fails at fsync or at BGSAVE",
     "all-sick": "BGSAVE fails on every node, and primaries must not flap",
     "stuck-script": "a script writes and then loops",
     "majority-returns": "all nodes or a whole shard lose power, and some stay down",
+    "replica-loss": "a shard's replicas are killed, paused or blocked; with auto, no write may be refused",
     "dead-candidate": "a primary is killed, and then the candidate that gets the first vote",
     "hanging-resolver": "DNS lookups take 20 s",
     "founder-loss": "a primary is killed or suspended within a second of the first acknowledged write",

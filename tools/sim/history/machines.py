@@ -77,7 +77,12 @@ class Machine(SimHost):
     @property
     def has_joined(self) -> bool:
         """Whether the node belongs, or belonged when it last ran, to a cluster or to its founding."""
-        return bool(self.core.management.cluster_id) if self.is_self_managing else len(self.core.peers) > 1
+        return bool(self.core.management.cluster_id) if self.is_self_managing else not self.is_unused
+
+    @property
+    def is_unused(self) -> bool:
+        """Whether the node has neither peers nor slots."""
+        return len(self.core.peers) == 1 and not self.core.me.owned
 
     @property
     def is_member(self) -> bool:
@@ -170,8 +175,8 @@ class Fleet(SimCluster):
     hosts: list[Machine]  # type: ignore[assignment]
     on_log: Callable[[Machine, str], None]  # type: ignore[assignment]
 
-    def __init__(self, seed: int, **settings: str) -> None:
-        super().__init__(seed, 0, real_defaults=False, **settings)
+    def __init__(self, seed: int, *, real_defaults: bool = False, **settings: str) -> None:
+        super().__init__(seed, 0, real_defaults=real_defaults, **settings)
         self.machines: list[Machine] = []
         self.data_slots: set[int] = set()
         """The slots whose keys count as memory. Searching all slots would take most of the run time."""

@@ -77,6 +77,7 @@ class NetworkFaults:
         """Gives a stopped machine another address, by default a new one."""
         before, machine.host = machine.host, address or self._fleet.new_address()
         self._fleet.records[machine.name] = machine.host
+        self._state.moved.add(machine)
         self._state.partitions.apply()
         if may_be_stale and "stale-dns" in self._state.kinds and self._random.random() < 0.6:
             self._answer_for_a_while(machine, (before,))

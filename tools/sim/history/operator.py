@@ -113,9 +113,13 @@ class Operator:
 
     # Adding and removing nodes
 
+    def _fewest_replicas(self) -> int:
+        cluster = self._state.cluster
+        return self._random.randint(0, 1) if cluster.acknowledges_alone else max(1, cluster.write_acks)
+
     def add_primary(self) -> None:
-        """Adds a new primary with replicas, and moves some slots to it."""
-        replicas = max(1, self._state.cluster.write_acks)
+        """Adds a new primary with its replicas, and moves some slots to it."""
+        replicas = self._fewest_replicas()
         if len(self._state.cluster.hosts) + replicas < HOSTS_MAX:
             primary_id = self._add(self._connect_if_healthy(), None)
             for _ in range(replicas):
@@ -157,9 +161,8 @@ class Operator:
                 member = cluster.find(member.id)
         else:
             groups = [cluster.replicas_of(each) for each in cluster.primaries]
-            spare = [
-                each for group in groups if len(group) > max(1, state.cluster.write_acks) for each in group
-            ]
+            fewest = self._fewest_replicas()
+            spare = [each for group in groups if len(group) > fewest for each in group]
             if not spare:
                 return
             member = self._random.choice(spare)

@@ -20,6 +20,8 @@ _LONG_TIMEOUT_MS = 6000
 """With this node timeout, a cluster that waits for two of them exceeds the bound."""
 _CALM_MS = 1200
 _WATCH_MS = 8000
+_KEEP_THE_PRIMARY = ("replica-loss", "majority-returns")
+"""The outages that also suit a shard that cannot fail over."""
 
 
 class Outage:
@@ -40,6 +42,7 @@ class Outage:
             "stuck-script": self._loop,
             "hanging-resolver": self._hang_resolver,
             "majority-returns": self._cut_power,
+            "replica-loss": self._lose_replicas,
             "dead-candidate": self._kill_candidate,
             "founder-loss": self._stop,
         }
@@ -47,9 +50,10 @@ class Outage:
             self._configure("cluster-node-timeout", NODE_TIMEOUT_MS)
             self._state.run_for(_CALM_MS)
         logged = len(state.log)
-        if primaries := [
-            host for host in state.primaries() if state.slots_of(host) and self._can_spare([host])
-        ]:
+        primaries = [host for host in state.primaries() if state.slots_of(host)]
+        if kind not in _KEEP_THE_PRIMARY:
+            primaries = [host for host in primaries if self._can_spare([host])]
+        if primaries:
             faults[kind](rng.choice(primaries))
         if state.victims:
             self._service.require(state.victims, BOUND_MS)
@@ -60,6 +64,7 @@ class Outage:
         self._state.note("CHECK", "the outage ends")
         self._service.stop()
         self._cluster.network.lookup_ms = 0
+        self._cluster.network.blocked.clear()
         while self._state.victims:
             host = self._state.victims.pop()
             sickness.repair_disk(host)
@@ -91,7 +96,7 @@ class Outage:
     def _minority(self, primary: Machine, among: list[Machine]) -> list[Machine]:
         """Picks nodes that the cluster can do without, usually including `primary`."""
         rng = self._random
-        chosen = [primary] if rng.random() < 0.75 else []
+        chosen = [primary] if rng.random() < 0.75 and self._can_spare([primary]) else []
         for host in rng.sample(among, len(among)):
             if host not in chosen and (not chosen or rng.random() < 0.5) and self._can_spare([*chosen, host]):
                 chosen.append(host)
@@ -109,6 +114,23 @@ class Outage:
             self._state.note("FAULT", f"SIGSTOP {host.host}, which stays suspended")
             self._state.victims.append(host)
             host.world.pause()
+
+    def _lose_replicas(self, primary: Machine) -> None:
+        state, rng = self._state, self._random
+        self._service.refusal = ""
+        for host in state.replicas_of(primary):
+            if not self._can_spare([*state.victims, host]):
+                break
+            if rng.random() < 0.25 and self._cluster.acknowledges_alone:
+                state.note("FAULT", f"replication to {host.host} stays blocked")
+                self._cluster.network.blocked.add((host.host, primary.address))
+                state.victims.append(host)
+            else:
+                self._stop(host)
+            state.run_for(rng.choice((0, 0, 300, 1500)))
+        state.run_for(2 * NODE_TIMEOUT_MS)
+        if self._cluster.acknowledges_alone and self._service.refusal:
+            state.failures.append(f"a lost replica causes errors: {self._service.refusal}")
 
     def _break_disks(self, primary: Machine) -> None:
         state = self._state
@@ -152,7 +174,11 @@ class Outage:
         state.victims += hosts
         # A failover during the cut could turn several absent nodes into a majority of the voters.
         spread_ms = rng.choice((0, 3, 100)) if len(absent) == 1 else 0
-        for host in rng.sample(hosts, len(hosts)):
+        order = rng.sample(hosts, len(hosts))
+        if self._cluster.acknowledges_alone:
+            # The last node to lose power may have become the only in-sync copy.
+            order.sort(key=lambda host: host not in absent)
+        for host in order:
             state.note("FAULT", f"power cut at {host.host}" + ", which stays down" * (host in absent))
             host.crash()
             host.disk.cut_power(rng)

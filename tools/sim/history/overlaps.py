@@ -10,7 +10,7 @@ from starling.tools.sim.history.network_faults import NetworkFaults
 from starling.tools.sim.history.redundancy import is_redundant
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
 from starling.tools.sim.history.supervisor import Supervisor
-from starling.tools.sim.history.survival import may_disturb
+from starling.tools.sim.history.survival import may_crash, may_disturb
 
 SHORT_VALIDITY = {"cluster_replica_validity_factor": "1", "repl_ping_replica_period": "1"}
 """With these directives, a replica's data is too old after three node timeouts."""
@@ -80,6 +80,11 @@ class Overlap:
             linked = {replica.node_id for replica in victim.node.server.primary_side.replicas}
             if victim.node.server.slot_state.write_offset and not linked >= {it.node_id for it in held_up}:
                 return  # A new primary continues a migration without its predecessor, which may be dead.
+            if state.cluster.acknowledges_alone:
+                # It may be the only in-sync copy by now, and then its shard must wait for it.
+                if may_crash(state, victim):
+                    self._supervisor.kill(victim)
+                return
             awaited = [host for host in held_up if host.node_id in core.local_copy.last_in_sync]
             awaited = [host for host in awaited if liveness.has_its_data(state, host, victim)]
             if core.me.owned and awaited and len(awaited) == len(core.local_copy.last_in_sync):

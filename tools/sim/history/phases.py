@@ -28,32 +28,39 @@ _FAST_FAILOVER_SHARE = 0.75
 
 
 def new_state(
-    state_type: type[State], seed: int, kinds: frozenset[str], acks: int, slots: Sequence[int], setup: Setup
+    state_type: type[State],
+    seed: int,
+    kinds: frozenset[str],
+    acks: int | None,
+    slots: Sequence[int],
+    setup: Setup,
 ) -> State:
-    """Draws the directives that all nodes start with."""
+    """Draws the directives that all nodes start with. Without `acks`, none of them is about durability."""
     rng, outage = random.Random(f"directives {seed}"), draw_outage(seed, kinds)
     settings = {
         "cluster_node_timeout": str(NODE_TIMEOUT_MS),
-        "cluster_write_acks": str(acks),
         "cluster_fast_failover": "yes" if rng.random() < _FAST_FAILOVER_SHARE else "no",
         "loglevel": LOG_LEVEL,
     }
     fsync = rng.choice(("", "", "", "everysec", "always", "always"))
     # A run can either crash every copy, or take the durability of some away.
     may_damage = rng.random() >= 0.75 and kinds & {"changed-settings", "lost-files", "config-set"}
-    any_crash = fsync == "always" and not may_damage
-    if is_drawn(seed, kinds, "blackout", 0.2) or (outage == "majority-returns" and acks):
+    any_crash = (fsync == "always" or acks is None) and not may_damage
+    if is_drawn(seed, kinds, "blackout", 0.2) or (outage == "majority-returns" and acks != 0):
         fsync, any_crash = "always", True
     if "damaged-aof" in kinds and not fsync:
         fsync, any_crash = "always", True
-    if fsync or outage == "majority-returns":
-        settings |= {"appendonly": "yes", "appendfsync": fsync or "everysec"}
+    if acks is not None:
+        settings["cluster_write_acks"] = str(acks)
+        if fsync or outage == "majority-returns":
+            settings |= {"appendonly": "yes", "appendfsync": fsync or "everysec"}
     if outage or rng.random() < 0.5:
         settings["cluster_sick_failover"] = "yes"
-    if acks and "overlap" in kinds:
+    if acks != 0 and "overlap" in kinds:
         settings |= SHORT_VALIDITY
     log = [f"{setup}, {settings}, any_crash={any_crash}"]
-    return state_type(Fleet(seed, **settings), kinds, list(slots), setup, any_crash, outage=outage, log=log)
+    fleet = Fleet(seed, real_defaults=acks is None, **settings)
+    return state_type(fleet, kinds, list(slots), setup, any_crash, outage=outage, log=log)
 
 
 class Run(Preset[State, Result]):

@@ -13,7 +13,7 @@ from starling.tools.sim.history.state import RunState
 
 def is_redundant(state: RunState, host: Machine) -> bool:
     """Returns whether another running node has every write that this node's shard has acknowledged."""
-    if len(host.core.peers) == 1:
+    if host.is_unused:
         return True
     primary = _primary_of(state, host)
     if primary is None:

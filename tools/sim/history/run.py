@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from functools import partial
+from itertools import product
 
 from starling.cluster.core.failover.handover.step_down import PROBATION_MAX_MS
 from starling.cluster.core.membership.members import FORGET_BAN_MS
@@ -33,11 +34,13 @@ _SHAPES = ((3, 1), (3, 1), (3, 1), (3, 2), (4, 1), (4, 1))
 """The numbers of shards and of replicas of each of the first three. The others have as few as they need."""
 _AIMED_SHAPES = ((3, 1), (3, 2), (3, 2), (4, 2), (5, 2), (5, 2))
 """Only with a second replica can a successor acknowledge writes while its predecessor is away."""
+_SMALL_SHAPES = tuple(product((1, 2, 3), (0, 1, 2)))
+"""Half of the runs with the defaults have one of these, of which most cannot fail over automatically."""
 
 
 def try_history(
     seed: int,
-    acks: int = 1,
+    acks: int | None = None,
     kinds: frozenset[str] = DEFAULT,
     *,
     duration_ms: int = DURATION_MS,
@@ -47,18 +50,19 @@ def try_history(
     """Simulates a cluster with clients, admin operations and faults for one seed, and returns the result of
     the checks.
 
-    `acks` is the number of replicas that must ack each write. `kinds` names the enabled operations and faults
-    (see kinds.py), which go on for `duration_ms`. By default, the seed picks the number of `shards`.
+    With a number for `acks`, the seed picks the AOF settings. Otherwise the nodes have their defaults.
+    `kinds` names the enabled operations and faults (see kinds.py), which go on for `duration_ms`. By default,
+    the seed picks the number of `shards`.
     """
     return simulate(lambda: _RunByHand(_new_state(seed, acks, kinds, shards), duration_ms), with_timeline)
 
 
-def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) -> RunState:
+def _new_state(seed: int, acks: int | None, kinds: frozenset[str], shards: int | None) -> RunState:
     rng = random.Random(f"history {seed}")
     shapes = _AIMED_SHAPES if is_aimed(seed, kinds) or draw_outage(seed, kinds) else _SHAPES
-    drawn, replicas = rng.choice(shapes)
-    least = min(max(acks, 1), 2)
-    setup = Setup(Shape(shards or drawn, least), seeds=(0, 1, 2), spares=3 * (replicas > least))
+    drawn, replicas = rng.choice(_SMALL_SHAPES if acks is None and rng.random() < 0.5 else shapes)
+    shards, least = shards or drawn, min(replicas, 1) if acks is None else min(max(acks, 1), 2)
+    setup = Setup(Shape(shards, least), seeds=(0, 1, 2), spares=min(shards, 3) * (replicas > least))
     setup.zones, setup.has_hostnames = rng.choice((0, 2, 4, 4)), rng.random() < 0.5
     slots = (0, *SLOTS[1:]) if SEARCH in kinds else SLOTS  # The owner of slot 0 changes the indexes.
     return new_state(RunState, seed, kinds, acks, slots, setup)
@@ -142,14 +146,13 @@ class _RunByHand(Run[RunState, Outcome]):
     def _replace_lost_replicas(self) -> None:
         """Once per second, adds a replica to a primary that has too few, as an administrator would.
 
-        Each write needs acks from `cluster-write-acks` replicas, so a primary with fewer replicas rejects all
-        writes.
+        With a number for `cluster-write-acks`, a primary with fewer replicas rejects all writes.
         """
         state = self._state
         may_repair = self._admin.is_idle and not (state.victims or state.is_protected)
         if may_repair and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():
-                if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
+                if self._serves(host) and len(state.replicas_of(host)) < state.cluster.required_replicas:
                     self._admin.spawn("add-replica", partial(self._add_replica, host.node_id))
                     break
         state.later(1000, self._replace_lost_replicas)
@@ -173,13 +176,14 @@ class _RunByHand(Run[RunState, Outcome]):
 def _join(state: RunState, shards: int, rng: random.Random) -> None:
     """Joins the simulated nodes into a cluster and assigns the slots.
 
-    Three primaries share the slots and never lose all of them. Only slot owners can vote, so this leaves two
-    voters when one primary fails. Each further primary starts with at most one slot, to test gaining a
+    Up to three primaries share the slots and never lose all of them. Only slot owners can vote, so three
+    leave two voters when one fails. Each further primary starts with at most one slot, to test gaining a
     first slot and losing the last one.
     """
     cluster = state.cluster
     hosts = cluster.hosts
-    owners = [min(slot // 5461, 2) for slot in range(16384)]
+    large = min(shards, 3)
+    owners = [min(slot // (16384 // large), large - 1) for slot in range(16384)]
     if shards == 4 and rng.random() < 0.5:
         owners[rng.choice(state.slots)] = 3
     elif shards == 5 and (rng.random() < 0.65 or "change-voters" not in state.kinds):

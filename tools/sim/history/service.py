@@ -25,6 +25,8 @@ class Service:
         self._clients = {slot: HistoryClient(state) for slot in self.shards}
         self._written_ms = dict.fromkeys(self.shards, 0)
         """When the last acknowledged write was sent."""
+        self.refusal = ""
+        """The last NOREPLICAS error."""
         self._is_over = False
         for slot in self.shards:
             state.spawn(self._write, slot)
@@ -35,6 +37,8 @@ class Service:
             sent_ms = self._state.now_ms
             if self._clients[slot].write(process, keys_of(slot)[2]):
                 self._written_ms[slot] = sent_ms
+            elif "NOREPLICAS" in self._clients[slot].error:
+                self.refusal = self._clients[slot].error
             process.sleep(rng.uniform(0, 0.2))
 
     def stop(self) -> None:
@@ -57,7 +61,7 @@ class Service:
         if self._written_ms[slot] > began_ms + is_sick * _ONSET_MS:
             return ""
         healthy = [host for host in shard if host not in victims]
-        if len(healthy) > self._state.cluster.write_acks:
+        if len(healthy) > self._state.cluster.required_replicas:
             return f"slot {slot}: {self._clients[slot].error}"
         # Too few nodes are left to acknowledge a write.
         has_primary = any(

@@ -39,11 +39,19 @@ def fail_snapshots(state: RunState, host: SimHost) -> None:
 
 
 def _save(state: RunState, host: SimHost) -> None:
-    # Only a node with a save point refuses writes after a failed snapshot. As in Redis, that can last until
-    # an operator saves, unless cluster-sick-failover is set.
+    # Only a node with a save point refuses writes after a failed snapshot.
     if host.node.options.cluster_sick_failover:
         state.cluster.send(host.host, "CONFIG", "SET", "save", "3600 1")
     state.cluster.send(host.host, "BGSAVE")
+
+
+def repeat_failed_saves(state: RunState) -> None:
+    """As in Redis, a failed snapshot stops writes until the next one, unless cluster-sick-failover is set."""
+    for host in state.running():
+        node = host.node
+        is_waiting = node.server.save_failed and node.options.save and not node.options.cluster_sick_failover
+        if is_waiting and host not in state.failing:
+            state.cluster.send(host.host, "BGSAVE")
 
 
 def fail_system_calls(state: RunState, host: SimHost, rng: random.Random) -> None:

@@ -70,6 +70,8 @@ class RunState:
     """The nodes that may exit at any moment, because their system calls fail or they got SIGTERM."""
     rejected: set[Machine] = field(default_factory=set)
     """The nodes that a firewall has made to look crashed, at any time in this run."""
+    moved: set[Machine] = field(default_factory=set)
+    """The machines that have changed their address."""
     lost: dict[str, tuple[Machine, str]] = field(default_factory=dict)
     """The machine and the address of each node whose disk is gone, by its id."""
     held_up: dict[Machine, list[Machine]] = field(default_factory=dict)
@@ -238,9 +240,9 @@ class RunState:
         return next((it for it in self.cluster.machines if it.node_id == node_id and it.group != COPY), None)
 
     def members(self) -> list[Machine]:
-        """Returns the machines whose node is alive, knows other nodes, and is not being removed."""
+        """Returns the machines whose node is alive, has peers or slots, and is not being removed."""
         alive = (each for each in self.cluster.hosts if each.world.alive)
-        return [each for each in alive if each not in self.leaving and len(each.core.peers) > 1]
+        return [each for each in alive if each not in self.leaving and not each.is_unused]
 
     def primaries(self) -> list[Machine]:
         """Returns the running nodes that own slots in their own view."""

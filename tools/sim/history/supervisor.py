@@ -86,6 +86,7 @@ class Supervisor:
 
     def _watch(self) -> None:
         self._start_due()
+        sickness.repeat_failed_saves(self._state)
         self._state.later(POLL_MS, self._watch)
 
     def _start_due(self) -> None:

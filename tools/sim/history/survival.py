@@ -2,8 +2,9 @@
 
 No system survives the loss of every copy of a write, or the loss of a majority of its voters for good.
 
-About 40% of the runs keep `appendfsync always` and their files, and may crash all nodes at once. In the
-others, no primary is killed while an in-sync replica is gone without a successor.
+About 80% of the runs with the defaults, and 40% of the others, keep `appendfsync always` and their files, and
+may crash any nodes at once. In the rest, no node is killed while it is the only in-sync copy, nor a primary
+while an in-sync replica is gone without a successor.
 """
 
 from __future__ import annotations
@@ -47,6 +48,14 @@ def _may_restart(state: RunState, machine: Machine) -> bool:
     return not any(
         old.is_retired or not (state.setup.has_hostnames or old.host == host) for old, host in lost
     )
+
+
+def may_move(state: RunState, machine: Machine) -> bool:
+    """Returns whether a node may change its address. Without hostnames, the others must be able to find one
+    member where it has always been.
+    """
+    others = (each for each in _clustered(state) if each is not machine)
+    return state.setup.has_hostnames or machine.is_self_managing or not state.moved.issuperset(others)
 
 
 def may_lose(state: RunState, machines: Collection[Machine]) -> bool:

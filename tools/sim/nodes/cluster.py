@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import closing
+from functools import cached_property
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.server import ServerNode
@@ -211,12 +212,20 @@ class SimCluster:
         self._client_world.connect(host, port, client)
         return client
 
-    @property
+    @cached_property
     def write_acks(self) -> int:
-        """The number of replicas that must ack a write before the client gets its reply
-        (cluster-write-acks).
-        """
-        return int(self._settings.get("cluster_write_acks", "0"))
+        """The nodes' cluster-write-acks, which is negative for `auto`."""
+        return self.options().cluster_write_acks
+
+    @property
+    def required_replicas(self) -> int:
+        """The number of in-sync replicas without which a primary refuses writes."""
+        return max(self.write_acks, 0)
+
+    @property
+    def acknowledges_alone(self) -> bool:
+        """Whether a primary can be the only in-sync copy of acknowledged writes, as with `auto`."""
+        return self.write_acks < 0
 
     def connect(self, host: str, endpoint: Endpoint) -> None:
         """Opens a connection to the node at the IP address `host`. `endpoint` gets its connected(),

@@ -36,7 +36,7 @@ class History(Preset[RunState, TimedOutcome]):
         self._plan = plan
         self._is_on = is_on
         settings = plan.settings | {"cluster_sick_failover": "yes" if is_on else "no"}
-        self._cluster = Fleet(plan.seed, **settings | _AT_START)
+        self._cluster = Fleet(plan.seed, real_defaults=False, **settings | _AT_START)
         self._state = RunState(
             self._cluster, frozenset(), list(SLOTS), Setup(Shape(plan.shards, plan.replicas))
         )

@@ -21,8 +21,8 @@ from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
-unsharded = partial(try_autopilot, unsharded=True)
-five_shards = partial(try_history, shards=5)
+unsharded = partial(try_autopilot, acks=1, unsharded=True)
+five_shards = partial(try_history, acks=1, shards=5)
 
 
 def with_full_syncs(seed, **options):

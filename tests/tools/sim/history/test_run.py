@@ -1,6 +1,4 @@
-"""Tests that `starling sim history` finds no lost write when writes wait for a replica's ack
-(cluster-write-acks), and that it detects deliberately injected bugs.
-"""
+"""Tests that `starling sim history` finds no lost write, and that it detects deliberately injected bugs."""
 
 from __future__ import annotations
 
@@ -8,11 +6,13 @@ import os
 import subprocess
 import sys
 from functools import partial
+from itertools import product
 
 import pytest
 
 from starling.cluster.core.failover.elections import eligibility, obstacles
 from starling.cluster.core.failover.handover.restart import Restart
+from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.core.state.promises import Promises
@@ -21,18 +21,38 @@ from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, DEFAULT, select
 from starling.tools.sim.history.outcome import Outcome
-from starling.tools.sim.history.run import try_history
+from starling.tools.sim.history.run import _new_state, try_history
 from tests.support.seeds import known_first
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seeds", [range(1, 4), range(4, 11)], ids=str)
-@pytest.mark.ci_cases(1)
-def test_no_acknowledged_write_is_lost(seeds):
-    outcomes = [try_history(seed) for seed in seeds]
+@pytest.mark.parametrize(
+    ("seeds", "acks"), [(range(1, 4), None), (range(1, 4), 1), (range(4, 11), None)], ids=str
+)
+@pytest.mark.ci_cases(2)
+def test_no_acknowledged_write_is_lost(seeds, acks):
+    outcomes = [try_history(seed, acks) for seed in seeds]
     assert [(each.seed, each.reason) for each in outcomes if each.is_broken] == []
     assert sum(each.appends.acknowledged for each in outcomes) > 50
+
+
+def test_the_defaults_are_run_in_every_small_shape_with_no_durability_directive():
+    states = [_new_state(seed, None, DEFAULT, None) for seed in range(1, 101)]
+    shapes = {
+        (each.setup.shape.shards, each.setup.shape.replicas + bool(each.setup.spares)) for each in states
+    }
+    assert shapes >= set(product((1, 2, 3), (0, 1, 2)))
+    for each in states:
+        assert not each.cluster.options().given & {"cluster-write-acks", "appendonly", "appendfsync", "save"}
+
+
+def test_the_loss_is_found_when_a_lone_primary_may_be_replaced(monkeypatch):
+    run = partial(try_history, kinds=select(["overlap"]), shards=3)
+    with monkeypatch.context() as broken:
+        broken.setattr(SyncRecords, "_are_lost", lambda *_: True)
+        found = next(each for each in map(run, known_first(range(1, 41))) if each.appends.lost)
+    assert run(found.seed).reason == ""
 
 
 def test_writes_are_lost_without_write_acks():
@@ -57,16 +77,14 @@ def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, s
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
     # A fast failover would replace the primary before it restarts.
     monkeypatch.setattr("starling.tools.sim.history.phases._FAST_FAILOVER_SHARE", 0)
-    outcomes = (
-        try_history(seed, kinds=select(kinds), duration_ms=3000) for seed in known_first(range(1, 41))
-    )
+    outcomes = (try_history(seed, 1, select(kinds), duration_ms=3000) for seed in known_first(range(1, 41)))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
 
 def test_a_stale_read_is_found_when_the_successor_does_not_wait_for_the_lease(monkeypatch):
     # Only a successor that has a replica can acknowledge a write.
     monkeypatch.setattr("starling.tools.sim.history.run._SHAPES", [(3, 2)])
-    run = partial(try_history, kinds=select(["reject"]), duration_ms=2500)
+    run = partial(try_history, acks=1, kinds=select(["reject"]), duration_ms=2500)
     with monkeypatch.context() as broken:
         broken.setattr(Promises, "replica_lease_ends_ms", lambda _: 0)
         found = next(each for each in map(run, known_first(range(1, 200))) if each.wrong)
@@ -94,7 +112,7 @@ def test_the_loss_is_found_when_the_source_resumes_after_a_timeout(monkeypatch):
 
     monkeypatch.setattr(Source, "_hand_over", resume_after_timeout)
     kinds = select(["migrate-slots", "pause", "bad-network"])
-    outcomes = (try_history(seed, kinds=kinds, duration_ms=2000) for seed in known_first(range(1, 61)))
+    outcomes = (try_history(seed, 1, kinds, duration_ms=2000) for seed in known_first(range(1, 61)))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
 
@@ -105,7 +123,7 @@ def test_a_tool_that_drops_keys_is_found_and_shown(monkeypatch):
         )
 
     monkeypatch.setattr(operator.redis_cli, "move_slot", move_without_keys)
-    outcome = try_history(1, kinds=select(["cli-reshard"]), with_timeline=True)
+    outcome = try_history(1, kinds=select(["cli-reshard"]), shards=3, with_timeline=True)
     assert outcome.appends.lost
     assert {"counter", "list"} <= {key.partition("}")[2] for key in outcome.wrong}
     assert sum("NOT LINEARIZABLE" in line for line in outcome.timeline) == 1
@@ -117,7 +135,7 @@ def test_a_fix_that_leaves_a_slot_open_is_found(monkeypatch):
 
     monkeypatch.setattr(operator.redis_cli, "move_slot", only_open)
     monkeypatch.setattr(operator, "fix", lambda *_arguments: None)
-    assert try_history(1, kinds=select(["cli-reshard"])).reason.startswith("open after fix")
+    assert try_history(1, kinds=select(["cli-reshard"]), shards=3).reason.startswith("open after fix")
 
 
 def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
@@ -126,7 +144,7 @@ def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
 
     monkeypatch.setattr(operator.redis_cli, "move_slot", unassign)
     monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 1000)
-    assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"])).reason
+    assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"]), shards=3).reason
 
 
 @pytest.mark.parametrize("run", [try_history, try_autopilot])
@@ -174,8 +192,8 @@ def test_a_shard_that_needs_an_operator_is_found_when_a_rule_is_broken(monkeypat
     monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 10_000)
     with monkeypatch.context() as broken:
         break_rule(broken)
-        outcomes = (try_history(seed, kinds=kinds) for seed in known_first(range(1, 41)))
+        outcomes = (try_history(seed, 1, kinds) for seed in known_first(range(1, 41)))
         found = next(each for each in outcomes if "needs an operator" in each.reason)
-    outcome = try_history(found.seed, kinds=kinds)
+    outcome = try_history(found.seed, 1, kinds)
     assert outcome.checked_liveness
     assert not outcome.is_broken
