@@ -32,6 +32,7 @@ _SETTINGS = (
 )
 _PERSISTENCE = ("config-set {settings} {}", "save {}")
 _OPERATIONS = ("failover replica-of {key}", "force-failover replica-of {key}", *_PERSISTENCE)
+_SHRINKING = ("pause", "partition", "drop", "failover", "force-failover", "leave")
 
 
 def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
@@ -123,6 +124,18 @@ def managed_rounds(random: Random, shards: int) -> Iterator[list[str]]:
             lines.append(f"wait {random.uniform(0, 2):.1f}")
             lines.append(event.format(random.choice(nodes), key=key, settings=random.choice(_SETTINGS)))
         yield [*lines, f"wait {random.uniform(1, 6):.1f}", "heal", "wait-stable", *undo]
+
+
+def for_lone_primaries(lines: list[str]) -> list[str]:
+    """Adapts a round to `cluster-write-acks auto`, with which a primary may hold the only in-sync copy.
+
+    Every node keeps its AOF, and one loses its files only in a round in which nothing else can shrink an
+    in-sync set.
+    """
+    lines = [line.replace("appendonly=no", _SETTINGS[0]) for line in lines]
+    if any(line.startswith("lose-") for line in lines):
+        return [line for line in lines if not line.startswith(_SHRINKING)]
+    return lines
 
 
 def _moving_key(random: Random) -> str:

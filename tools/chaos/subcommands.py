@@ -10,6 +10,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from random import Random, SystemRandom
@@ -17,8 +18,14 @@ from typing import Annotated, Any
 
 import typer
 
-from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
+from starling.tools.chaos.random_faults import (
+    conservative_rounds,
+    for_lone_primaries,
+    managed_rounds,
+    random_rounds,
+)
 from starling.tools.chaos.run import Report, Run
+from starling.tools.faults.durability import default_durability
 from starling.tools.faults.page import read_page
 from starling.tools.faults.scenario import Step, read_scenario, read_scenario_file, rounds_of
 from starling.tools.lib.client.access import login_of, with_access
@@ -29,6 +36,7 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.unsharded import REPLICAS_MIN
 from starling.tools.lib.nodes.replicas import in_sync_replicas
+from starling.tools.lib.nodes.write_acks import AUTO
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.network import NETWORK_FAULTS, NO_NETWORK_FAULTS, has_own_addresses
 from starling.tools.testing.options import Options
@@ -56,8 +64,12 @@ Seed = Annotated[
     int | None, typer.Option(help="Seed for random faults. The same seed repeats the same faults.")
 ]
 WriteAcks = Annotated[
-    int,
-    typer.Option(min=0, help="The nodes' cluster-write-acks; 0 replicates asynchronously, like Redis."),
+    str,
+    typer.Option(
+        metavar="auto|N",
+        help="The nodes' cluster-write-acks. With auto, they also keep the default AOF settings. With a "
+        "number, they have no AOF; 0 replicates asynchronously, like Redis.",
+    ),
 ]
 NodeTimeout = Annotated[int, typer.Option(min=1, help="The nodes' cluster-node-timeout in milliseconds.")]
 Primaries = Annotated[int, typer.Option(min=1, help="Number of primaries in the temporary cluster.")]
@@ -84,7 +96,7 @@ def chaos(
     seed: Seed = None,
     primaries: Primaries = 3,
     replicas: Annotated[int, typer.Option(min=0, help="Number of replicas per primary.")] = 2,
-    write_acks: WriteAcks = 1,
+    write_acks: WriteAcks = AUTO,
     node_timeout_ms: NodeTimeout = 1000,
     server: Server = "",
     managed: Managed = False,
@@ -108,11 +120,15 @@ def chaos(
         primaries=primaries,
         replicas=replicas,
         node_timeout_ms=node_timeout_ms,
-        write_acks=write_acks,
+        write_acks=int(write_acks) if write_acks.isdecimal() else write_acks,
         server=server,
         **(_managed_options(replicas, node_timeout_ms, unsharded=unsharded) if managed or unsharded else {}),
     )
-    found = _find(where, access, options, is_random=is_random) if where else None
+    if where and options != Options(write_acks="auto"):
+        raise AdminError(f"{where} is already running, so options for starting a cluster do not apply")
+    if write_acks == AUTO and not server:
+        options = replace(options, directives={**options.directives, **default_durability()})
+    found = _find(where, access, is_random=is_random) if where else None
     if not (scenario or (options.can_elect and replicas)):
         raise AdminError("random faults need 3 primaries with replicas: give a smaller cluster a --scenario")
     log: Callable[[str], None] = (lambda _: None) if as_json else say
@@ -150,6 +166,8 @@ def _random_rounds(
         return conservative_rounds(random, moves_slots=not found.is_unsharded)
     size = options.shards * (options.replicas + 1) + options.spares
     drawn = managed_rounds(random, options.shards) if options.managed else random_rounds(random, size)
+    if options.write_acks == AUTO:
+        drawn = map(for_lone_primaries, drawn)
     if has_own_addresses(size):
         return drawn
     log(NO_NETWORK_FAULTS)
@@ -176,17 +194,14 @@ def _options(**values: Any) -> Options:
         raise AdminError(f"--{name.replace('_', '-')} {reason}") from error
 
 
-def _find(where: str, access: Access, options: Options, *, is_random: bool) -> RunningCluster:
+def _find(where: str, access: Access, *, is_random: bool) -> RunningCluster:
     """Attaches to the running cluster at `where`.
 
-    Raises AdminError if options for starting a cluster were given, or if random faults could destroy the data
-    of a primary that has no replica.
+    Raises AdminError if random faults could destroy the data of a primary that has no replica.
     """
     # Imported here so that the other subcommands do not pay for importing psutil.
     from starling.tools.testing.existing import find_cluster
 
-    if options != Options():
-        raise AdminError(f"{where} is already running, so options for starting a cluster do not apply")
     cluster = find_cluster(parse_address(where), access)
     with closing(cluster):
         cluster.wait_ok()

@@ -3,7 +3,12 @@ from __future__ import annotations
 from itertools import islice, product
 from random import Random
 
-from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
+from starling.tools.chaos.random_faults import (
+    conservative_rounds,
+    for_lone_primaries,
+    managed_rounds,
+    random_rounds,
+)
 from starling.tools.faults.scenario import read_scenario
 
 FATAL = ("kill", "restart", "restart-with", "lose-data", "lose-folder")
@@ -40,6 +45,16 @@ def test_every_operation_is_combined_with_every_fault() -> None:
         actions = {line.split()[0] for line in lines}
         combined.update(product(actions, actions))
     assert combined >= set(product(OPERATIONS, (*FATAL, "pause", "partition")))
+
+
+def test_a_lone_primary_never_loses_its_files() -> None:
+    seen = set()
+    for lines in map(for_lone_primaries, rounds(7)):
+        actions = {step.action for step in read_scenario(lines)}
+        assert "appendonly=no" not in " ".join(lines)
+        assert not (actions & {"lose-data", "lose-folder"} and actions & {"pause", "partition", "failover"})
+        seen |= actions
+    assert seen >= {*FATAL, *OPERATIONS, "pause", "partition"}
 
 
 def test_managed_rounds_are_valid_and_reshape_the_cluster_under_faults() -> None:

@@ -61,6 +61,8 @@ def test_invalid_input_is_rejected_before_a_cluster_starts(
     assert "--server must be an installed program, such as redis-server" in capsys.readouterr().err
     assert main(["chaos", "--write-acks", "3"]) == 1
     assert "--write-acks must be at most 2" in capsys.readouterr().err
+    assert main(["chaos", "--write-acks", "all"]) == 1
+    assert "--write-acks must be auto or an integer" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.name)
