@@ -199,8 +199,8 @@ parity: $(STAMP) ## Compare many random requests with redis-server
 	STARLING_PARITY_SEED=$${STARLING_PARITY_SEED:-$$(date +%s)000} \
 	$(BIN)/python -m pytest tests/parity -n $(WORKERS) --timeout 3600
 
-failovers: $(STAMP) ## Run 50 failovers in a row on real processes
-	STARLING_FAILOVERS=$${STARLING_FAILOVERS:-50} $(BIN)/python -m pytest tests/tools/testing/test_failovers.py
+failovers: $(STAMP) ## Run 100 failovers in a row on real processes
+	STARLING_FAILOVERS=$${STARLING_FAILOVERS:-100} $(BIN)/python -m pytest tests/tools/testing/test_failovers.py
 
 # Cuts the power of real nodes CUTS times on ext4, and as often on XFS. Needs root.
 CUTS ?= 200

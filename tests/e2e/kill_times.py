@@ -14,9 +14,11 @@ from statistics import median
 
 from starling.tools.bench.harness.peers import newest_peers
 from starling.tools.bench.harness.servers import STARLING, Program, server_folder
+from starling.tools.faults.durability import default_durability
 from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, info
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.nodes.write_acks import AUTO, parse_write_acks
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
@@ -33,14 +35,14 @@ class Setup:
     applies only to Starling, because Redis and Valkey cannot fail over with a single shard.
     """
 
-    acks: int = 0
+    acks: str = AUTO
     tls: bool = False
     megabytes: int = 0
     unsharded: bool = False
 
     @property
     def replicas(self) -> int:
-        return 1 + self.acks
+        return 1 + parse_write_acks(self.acks).required
 
 
 @dataclass(frozen=True)
@@ -170,7 +172,9 @@ def kill_unsharded_primary(cluster: UnshardedCluster, replica_index: int) -> Kil
 
 
 def _measure_unsharded(setup: Setup, rounds: int) -> list[Kill]:
-    options = {"cluster-write-acks": str(setup.acks), "appendonly": "no", "save": ""}
+    options = default_durability()
+    if setup.acks != AUTO:
+        options |= {"cluster-write-acks": setup.acks, "appendonly": "no", "save": ""}
     options["cluster-write-acks-timeout-ms"] = "1000"  # The figures are for the default.
     if setup.tls:
         options["cluster-secret"] = os.urandom(16).hex()
@@ -192,7 +196,9 @@ def _start(folder: Path, port: int, program: Program, setup: Setup) -> RunningCl
     if setup.megabytes:
         options |= {"rdbcompression": "no", "repl-diskless-load": "on-empty-db"}  # For quicker full syncs.
     if program == STARLING:
-        options |= {"cluster-fast-failover": "yes", "cluster-write-acks": str(setup.acks)}
+        options |= {"cluster-fast-failover": "yes", "cluster-write-acks": setup.acks}
+        if setup.acks == AUTO:
+            options |= default_durability()
         if setup.tls:
             options["cluster-secret"] = os.urandom(16).hex()
     return RunningCluster(
@@ -260,4 +266,4 @@ def compare(setup: Setup, rounds: int, peer_clusters: int) -> bool:
         )
     if setup.unsharded:
         print(f"{sum(kill.torn for kill in kills[STARLING])} of Starling's transactions were torn")
-    return not any(kill.torn or (setup.acks and kill.lost) for kill in kills[STARLING])
+    return not any(kill.torn or (setup.acks != "0" and kill.lost) for kill in kills[STARLING])

@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 from starling.protocol.keyslot import SLOTS
+from starling.tools.lib.nodes.write_acks import AUTO
 from tests.e2e import kill_times, reshards, scenarios
 from tests.e2e.broadcast import PUBLISHERS, broadcast
 from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster
@@ -129,7 +130,7 @@ def publish(cluster: RunningCluster, messages: int) -> bool:
     return not result.faults
 
 
-def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
+def failovers(cluster: RunningCluster, rounds: int, acks: str) -> bool:
     """Kills random primaries under write load, and counts the acknowledged writes that are lost."""
     seed = int(time.time())
     found, killed = scenarios.kill_under_writers(cluster, random.Random(seed).choices(range(SLOTS), k=rounds))
@@ -138,7 +139,7 @@ def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
     print(f"{found.acknowledged} writes acknowledged; {len(found.lost)} lost")
     median_s = times_s[len(times_s) // 2]
     print(f"the replica answered after {median_s:.2f} s (median), {times_s[-1]:.2f} s (worst)")
-    return not (acks and found.lost)
+    return acks == "0" or not found.lost
 
 
 def main() -> int:
@@ -151,7 +152,7 @@ def main() -> int:
     parser.add_argument("--slots", type=int, default=2000)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--pause-s", type=float, default=5.0)
-    parser.add_argument("--acks", type=int, default=0, help="cluster-write-acks (failover, kill-times)")
+    parser.add_argument("--acks", default=AUTO, help="cluster-write-acks; a number also turns the AOF off")
     parser.add_argument("--megabytes", type=int, default=0, help="data that is being saved (kill-times)")
     parser.add_argument("--unsharded", action="store_true", help="through a standalone port (kill-times)")
     parser.add_argument("--peer-clusters", type=int, default=5, help="of Redis and Valkey each (kill-times)")
@@ -165,17 +166,19 @@ def main() -> int:
         setup = kill_times.Setup(args.acks, args.tls, args.megabytes, args.unsharded)
         return 0 if kill_times.compare(setup, args.rounds, args.peer_clusters) else 1
     if args.redis:
-        args.server, args.acks = "redis-server", 0
+        args.server = "redis-server"
     if args.server:
-        os.environ[SERVER_VARIABLE] = args.server
+        os.environ[SERVER_VARIABLE], args.acks = args.server, "0"
     with tempfile.TemporaryDirectory() as folder:
         # redis-server rejects this directive, so pass it only when requested.
-        options = {"cluster-write-acks": str(args.acks)} if args.acks else {}
+        options = {"cluster-write-acks": args.acks} if args.acks not in (AUTO, "0") else {}
         replicas = 1
         if args.what == "interrupts":
             # No replicas, so that a killed node is not failed over before it restarts.
             options, replicas = reshards.OPTIONS, 0
-        with RunningCluster(Path(folder), 3, replicas, tls=args.tls, **options) as cluster:
+        with RunningCluster(
+            Path(folder), 3, replicas, tls=args.tls, real_defaults=args.acks == AUTO, **options
+        ) as cluster:
             if args.what == "reshard":
                 passed = reshard(cluster, args.keys, args.slots)
             elif args.what == "interrupts":

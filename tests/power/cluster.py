@@ -16,6 +16,7 @@ from redis.retry import Retry
 
 from starling.testing import Cluster, Node
 from starling.tools.cli import main
+from starling.tools.faults.durability import default_durability
 from starling.tools.lib.client.connection import show
 from starling.tools.lib.client.waiting import when_loaded
 from starling.tools.lib.local.node_dir import NodeDir
@@ -27,12 +28,7 @@ from tests.support.waiting import until
 
 TIMEOUT_S = 120.0
 SHAPES = {"unsharded": {"unsharded": True}, "sharded": {"managed": True, "replicas": 1}}
-_DIRECTIVES = {
-    "appendonly": "yes",
-    "appendfsync": "always",
-    "cluster-write-acks": 1,
-    "enable-debug-command": "yes",
-}
+_DIRECTIVES = {**default_durability(), "enable-debug-command": "yes"}
 _OLD_DATA = {f"{{{number % 50}}}:{number}": b"%d," % number * 50 for number in range(1000)}
 """Written before the first cut. It also makes saves and syncs last long enough to be interrupted."""
 

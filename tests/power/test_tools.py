@@ -67,7 +67,7 @@ def test_a_new_cluster_does_not_depend_on_background_saves(disk):
 def test_up_restarts_a_resized_cluster_with_its_secrets_and_certificates(disk, monkeypatch):
     folder, port = disk.path / "new" / "cluster", free_port(4)
     up = ["up", "--detach", "--dir", str(folder)]
-    options = ["--tls", "--secret", "--option", "appendonly=yes", "--option", "appendfsync=always"]
+    options = ["--tls", "--secret"]
 
     def state():
         with closing(LocalCluster(folder, read_layout(folder))) as local:
