@@ -183,7 +183,11 @@ class Operator:
         state.leaving.add(host)
         # If the node were promoted while the others forget it, its slots would leave the cluster with it.
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
-        membership.del_node(cluster, member, lambda text: self._note(f"del-node: {text}"))
+        try:
+            membership.del_node(cluster, member, lambda text: self._note(f"del-node: {text}"))
+        finally:
+            if host.core.me.owned:  # It has won a manual failover meanwhile, so del-node has kept it.
+                state.leaving.discard(host)
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "no")
         if len(host.core.peers) == 1:
             self._removed.append(host)

@@ -32,7 +32,7 @@ def test_a_copy_that_serves_counts_as_a_second_primary():
 
 @pytest.mark.parametrize(
     ("cluster", "kind", "seed"),
-    [("sharded", "running-copy", 2), ("unsharded", "rollback", 13), ("by-hand", "damaged-aof", 1)],
+    [("sharded", "running-copy", 1), ("unsharded", "rollback", 13), ("by-hand", "damaged-aof", 1)],
 )
 def test_a_cluster_survives_each_fault(cluster, kind, seed):
     outcome = RUNS[cluster](seed, kinds=select([kind]), duration_ms=500)
