@@ -31,7 +31,7 @@ def test_a_bus_port_too_high_is_refused() -> None:
         SingleNode(cluster_enabled="yes", port="60000")
 
 
-def test_keys_of_an_unassigned_slot_are_dropped_at_once() -> None:
+def test_keys_of_an_unassigned_slot_are_dropped_once_they_are_set_aside() -> None:
     single = SingleNode(cluster_enabled="yes")
     raw = single.connect()
     raw.send(b"CLUSTER ADDSLOTSRANGE 0 16383\r\n", wait_ms=3000)
@@ -39,6 +39,7 @@ def test_keys_of_an_unassigned_slot_are_dropped_at_once() -> None:
         assert raw.send(encode_command([b"SET", name, b"x"])) == b"+OK\r\n"
     raw.send(b"CLUSTER DELSLOTS %d\r\n" % key_slot(b"a"))
     single.node.cluster.core_host.slots_dropped((key_slot(b"a"),))
+    single.simulation.run_for(2000)
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 
 

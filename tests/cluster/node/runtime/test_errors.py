@@ -185,8 +185,8 @@ def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledg
     single = SingleNode(appendonly="yes", appendfsync="always")
     raw = single.connect()
     single.disk.errors.fail(error, [call])
-    assert raw.send(b"SET key value\r\n") == b""
-    assert single.world.exit_code == 1
+    assert raw.send(b"SET key value\r\n").startswith(b"-MISCONF The write could not be stored")
+    assert single.world.alive
 
 
 def test_a_shutdown_completes_even_if_its_handover_fails():

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from starling.tools.sim.nodes.disk import SimDisk
+from starling.tools.sim.nodes.filesystem import SECTOR_BYTES
 from starling.tools.sim.nodes.scheduler import ProcessEnded
 from starling.tools.sim.nodes.world import SimWorld
 from tests.tools.sim.nodes.hosts import Pair, new_world
@@ -38,7 +39,8 @@ def test_a_file_that_is_swapped_in_without_fsync_may_be_empty_torn_or_stale() ->
         return lambda world: [world.files.replace("conf", text, durable=False) for text in texts]
 
     assert outcomes(replace(b"22"), "conf", conf=b"11") >= {(b"",), (b"\0\0",), (b"2",), (b"11",), (b"22",)}
-    assert (b"31",) in outcomes(replace(b"22", b"33"), "conf", conf=b"11")
+    first, second, third = (digit * SECTOR_BYTES for digit in (b"1", b"2", b"3"))
+    assert (third + first,) in outcomes(replace(2 * second, 2 * third), "conf", conf=2 * first)
 
 
 def test_unsynced_names_are_kept_or_lost_independently() -> None:
