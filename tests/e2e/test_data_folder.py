@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import time
 
 import pytest
 import redis
@@ -105,6 +106,28 @@ def test_a_shared_folder_of_redis_keeps_working(up, left_by_redis):
 def test_the_aof_of_a_lone_redis_is_loaded_whatever_its_dbfilename(up, left_by_redis):
     left_by_redis("a", *A, *CACHE, "--appendonly", "yes")
     assert up(*A)[1].get("k") == "a"
+
+
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_an_aof_that_redis_had_stopped_using_does_not_replace_its_snapshot(
+    up, refusal, left_by_redis, tmp_path, is_copied
+):
+    def wait_for_next_second():
+        began_s = time.time()
+        until("the next second", lambda: time.time() > int(began_s) + 1.05)
+
+    folder = tmp_path / "redis"
+    left_by_redis("stale", "--appendonly", "yes", folder=folder)
+    wait_for_next_second()
+    left_by_redis("current", folder=folder)
+    if is_copied:
+        wait_for_next_second()
+        folder = shutil.copytree(folder, tmp_path / "copy")
+        follow_advice(refusal(folder=folder), "dump.rdb")
+    for _ in range(2):
+        process, client = up(folder=folder)
+        assert client.get("k") == "current"
+        process.kill()
 
 
 def test_the_aof_follows_a_renamed_snapshot(up, tmp_path):

@@ -129,7 +129,10 @@ class DataSet:
         options, claims = self.server.options, self.claims
         if claims.shares_snapshot:
             files.ignore_shared_snapshot()
-        choice = files.choose()
+        is_first = options.appendonly and options.is_derived("appendonly") and claims.seen_snapshot is None
+        choice = files.choose_after_redis() if is_first else files.choose()
+        if choice is None:
+            raise LoadError(which_file(self.world.files, options))
         if claims.shares_snapshot or not (
             choice.loads_aof and files.is_snapshot_copied_in(claims.seen_snapshot)
         ):

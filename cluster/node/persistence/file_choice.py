@@ -4,8 +4,8 @@
 AOF beside it. A separate state file could not be written when an AOF is turned off because the disk is full.
 The owner file (owner_file.py) only shows that a snapshot is none of the node's own doing.
 
-File times never show which data is newer, because copying changes them. They only show that an operator has
-put a snapshot in place after the node last wrote its AOF.
+A late file time proves nothing about the data, because copying changes it. File times only show that a
+snapshot was saved or put in place after the AOF was last written.
 """
 
 from __future__ import annotations
@@ -207,6 +207,18 @@ class DataFiles:
         is_later = (record.sequence, record.size_bytes) >= (seen.sequence, seen.size_bytes)
         is_saved_since = record.is_same and is_later and self.snapshot.saved_s >= seen.seen_s
         return not is_saved_since and seen.incoming not in (found, UNREADABLE)
+
+    def choose_after_redis(self) -> Choice | None:
+        """Chooses for a server that has no `appendonly` line and has not used these files before. Redis has
+        ignored the AOF then, and its snapshot does not say so. Returns None if nothing shows which is newer.
+        """
+        choice, saved_s = self.choose(), self.snapshot.saved_s
+        if choice.has_all or not choice.loads_aof or self.record.state or not saved_s:
+            return choice
+        times_s = [self._files.changed_ns(path) // 10**9 for path in self._paths]
+        if max(times_s) < saved_s:
+            return Choice(loads_aof=False, has_all=False)
+        return choice if times_s[0] <= saved_s else None  # A copy or a chown has changed the file times.
 
     def _has_same_data(self) -> bool:
         if self._base.data == self.snapshot.data:  # The AOF began as a copy of this file.

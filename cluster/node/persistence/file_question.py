@@ -25,7 +25,7 @@ def which_file(files: Files, options: ServerOptions) -> str:
     # Other servers may have their AOF in the same directory, under another prefix.
     kept, parts = path(kept_name(files, folder)), path(f"{folder}/{options.appendfilename}")
     return (
-        f"{name} has been put into this directory, and the AOF in {folder} has other data. Choose which file "
+        f"{name} is new to this server, and the AOF in {folder} may have other data. Choose which file "
         "to use, and start again. Neither command deletes anything. "
         f"To load {name}: `mkdir {kept} && mv {parts}* {kept}`. "
         f"To load the AOF: `mv {path(name)} {path(kept_name(files, name))}`."
