@@ -474,7 +474,7 @@ class ServerNode:
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
         self.persistence.aof.stop()
-        self.persistence.claims.close()
+        self.persistence.claims.close(has_snapshot=has_snapshot)
 
     def fatal(self, text: str) -> None:
         """Logs the message and stops with exit code 1, because the node cannot continue safely."""

@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 import redis
@@ -172,6 +173,41 @@ def test_config_set_refuses_the_files_of_another_server(up, tmp_path):
     assert (tmp_path / "a.rdb").exists() and not (other / "a.rdb").exists()
     client.config_set("dbfilename", "c.rdb")
     assert up(*A)[1].ping()
+
+
+@pytest.mark.parametrize("is_rewritten", [False, True])
+def test_a_start_in_the_directory_that_config_set_has_left_without_the_aof_stops(
+    up, refusal, tmp_path, is_rewritten
+):
+    old, new = tmp_path / "old", tmp_path / "new"
+    new.mkdir()
+    process, client = up("--enable-protected-configs", "yes", folder=old)
+    client.config_set("dir", str(new))
+    if is_rewritten:
+        client.bgrewriteaof()
+        process.wait_for("Background AOF rewrite finished")
+    client.set("k", "v")
+    process.kill()
+    folder = old if is_rewritten else new
+    advice = re.search(r"writes is (\S+)\. .* move any (\S+) away .* delete (\S+)", refusal(folder=folder))
+    shutil.rmtree(advice[2], ignore_errors=True)
+    shutil.copytree(advice[1], advice[2])
+    Path(advice[3]).unlink()
+    assert [up(folder=each)[1].get("k") for each in (old, new)] == ["v", "v"]
+
+
+@pytest.mark.parametrize("is_backup", [False, True])
+def test_a_snapshot_that_was_saved_after_config_set_dir_starts_a_node(up, tmp_path, is_backup):
+    old, new = tmp_path / "old", tmp_path / "new"
+    new.mkdir()
+    process, client = up("--enable-protected-configs", "yes", folder=old)
+    client.config_set("dir", str(new))
+    client.set("k", "v")
+    if is_backup:
+        client.save()
+        client.config_set("dir", str(old))
+    stop(process)
+    assert [up(folder=each)[1].get("k") for each in (old, new)] == ["v", "v"]
 
 
 def test_servers_without_files_share_a_folder_and_overwrite_nothing(up, tmp_path):

@@ -335,6 +335,7 @@ class AofRewriter:
         for each in rewrite.manifest.increments:
             renamed = f"the temporary AOF incr file {self._folder.temporary} into {each.name}"
             self._log("notice", f"Successfully renamed {renamed}")
+        self._rdb.claims.aof_rewritten(rewrite.dir)
         if rewrite.dir != self._options.dir:
             self._forget_old_files()
             return
@@ -342,7 +343,6 @@ class AofRewriter:
         with contextlib.suppress(*RESOURCE_ERRORS):
             self.base_bytes = self._folder.size_bytes(rewrite.manifest.files[0])
             self._aof.recompute_size()
-        self._rdb.claims.note_snapshot()
         finished = partial(self._log, "notice", "Background AOF rewrite finished successfully")
         self._installer.delete_history(finished)
 

@@ -43,6 +43,8 @@ class FileClaims:
         self._writer = OwnerWriter(world, log)
         self._first = options.appenddirname
         self._first_dir = self._dir = options.dir
+        self._aof_dir = options.dir
+        """The directory of the open AOF, which follows CONFIG SET dir only at the next rewrite."""
         self._first_name = options.dbfilename
         self._releases: dict[tuple[str, str], Callable[[], None]] = {}
         """By directory and name."""
@@ -59,6 +61,7 @@ class FileClaims:
         """Call this before anything reads the AOF. Raises OSError."""
         options = self._options
         neighbors = Neighbors(self._files, options)
+        neighbors.check_aof_is_here()
         self.shares_snapshot = neighbors.shares_snapshot()
         own = neighbors.own_folder(AofFolder(self._files, self._log, options))
         if own and self._reserve(self._aof_name(own)):
@@ -115,10 +118,12 @@ class FileClaims:
             self._aof_folder = self._take_aof()
         options.appenddirname = self._aof_folder or options.appenddirname  # A failed CONFIG SET resets it.
         self._release_unused(writes_snapshot=writes_snapshot)
-        if self.seen_snapshot is None:
-            is_renamed = self._owner is not None
+        if not options.appendonly:
+            self._aof_dir = self._dir
+        if self.seen_snapshot is None or (self._owner and self._owner.aof_dir):
+            is_moved = self._owner is not None or self._aof_dir != self._dir
             self.note_snapshot()
-            if is_renamed:  # Until then, a restart with the new `dbfilename` would not find the AOF.
+            if is_moved:  # Until then, a restart with the new `dbfilename` or `dir` would not find the AOF.
                 self._writer.wait(_WAIT_MS)
 
     def _release_unused(self, *, writes_snapshot: bool) -> None:
@@ -142,6 +147,7 @@ class FileClaims:
     def enter_dir(self) -> None:
         """Applies CONFIG SET dir. Raises OSError and stays if the files there are another server's."""
         options, before, owner = self._options, self._dir, self._owner
+        self._writer.wait(_WAIT_MS)  # A write that is due belongs in the old directory.
         self._dir = options.dir = self._files.enter(options.dir)
         try:
             if self._dir != before and self._aof_folder:
@@ -152,6 +158,20 @@ class FileClaims:
             for key in [each for each in self._releases if each[0] not in (before, self._first_dir)]:
                 self._releases.pop(key)()
             raise
+        if owner and owner.aof_dir and before not in (self._dir, self._first_dir):
+            with suppress(*RESOURCE_ERRORS):  # The node has only visited it, as for a backup.
+                self._files.remove(f"{before}/{self._owner_name}")
+
+    def aof_rewritten(self, directory: str) -> None:
+        """Called when a rewrite has been installed. If the AOF has moved, both directories record that."""
+        before, self._aof_dir = self._aof_dir, directory
+        self.note_snapshot()
+        if before != directory and self._owner is not None:
+            self._writer.wait(_WAIT_MS)
+            if before != self._dir:
+                moved = self._owner._replace(aof_dir=directory)
+                self._writer.write(f"{before}/{self._owner_name}", moved, lambda _: None)
+                self._writer.wait(_WAIT_MS)
 
     def _move_aof(self) -> None:
         """The next rewrite replaces any AOF in the new directory."""
@@ -240,11 +260,20 @@ class FileClaims:
     def _owner_with(self, seen: SeenSnapshot) -> Owner:
         before = self._owner.snapshots if self._owner else {}
         snapshots = {self._first_name: before.get(self._first_name, seen), self._options.dbfilename: seen}
-        return Owner(config_file(self._options), snapshots)
+        aof_dir = "" if self._aof_dir == self._dir else self._aof_dir
+        return Owner(config_file(self._options), snapshots, aof_dir)
+
+    @property
+    def _owner_name(self) -> str:
+        return self._options.appenddirname + owner_suffix(self._options)
 
     def _store(self, owner: Owner, done: Callable[[str], None] = lambda _: None) -> None:
         self._owner = owner
-        self._writer.write(self._options.appenddirname + owner_suffix(self._options), owner, done)
+        self._writer.write(self._owner_name, owner, done)
 
-    def close(self) -> None:
+    def close(self, *, has_snapshot: bool) -> None:
+        with suppress(*RESOURCE_ERRORS):
+            if has_snapshot and self._aof_dir != self._dir and not self.folder.total_bytes():
+                self._aof_dir = self._dir  # A start here loads the final snapshot.
+                self.note_snapshot()
         self._writer.wait(_WAIT_MS)

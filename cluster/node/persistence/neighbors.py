@@ -6,6 +6,8 @@ gets `appenddirname` for its AOF. Each further one gets that name with its own a
 
 from __future__ import annotations
 
+import errno
+
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.file_choice import DataFiles
 from starling.cluster.node.persistence.owner_file import Owner, owner_suffix, read_owner
@@ -57,6 +59,21 @@ class Neighbors:
         if own := own or [each for each in folders if self._is_renamed(self.owners[each], aof)]:
             return own[0]
         return first if first not in folders and self._takes_unowned(aof) else ""
+
+    def check_aof_is_here(self) -> None:
+        """Raises OSError if this node has written its AOF in another working directory since."""
+        options = self._options
+        if not (options.appendonly or options.is_derived("appendonly")):
+            return
+        for folder, owner in self.owners.items():
+            if owner.aof_dir not in ("", options.dir) and self.is_same(owner):
+                here = f"{options.dir}/{folder}"
+                raise OSError(
+                    errno.ENOENT,
+                    f"Since CONFIG SET dir, the AOF with the latest writes is {owner.aof_dir}/{folder}. To "
+                    f"load it, move any {here} away and copy that directory there. Then, or to start without "
+                    f"those writes, delete {here}{owner_suffix(options)}",
+                )
 
     def is_same(self, owner: Owner) -> bool:
         if self._config and owner.cluster_config_file:

@@ -43,11 +43,13 @@ class SeenSnapshot(NamedTuple):
 
 class Owner(NamedTuple):
     """`cluster_config_file` is "" for a standalone server. `snapshots` is keyed by `dbfilename`. After CONFIG
-    SET, it also has the name from the start, because the next start may use either.
+    SET, it also has the name from the start, because the next start may use either. `aof_dir` is set if
+    CONFIG SET dir has left the current AOF in another working directory than this file.
     """
 
     cluster_config_file: str
     snapshots: dict[str, SeenSnapshot]
+    aof_dir: str = ""
 
 
 def owner_suffix(options: ServerOptions) -> str:
@@ -63,7 +65,8 @@ def read_owner(files: Files, name: str) -> Owner | None:
         snapshots = {key: SeenSnapshot(*values) for key, values in stored["snapshots"].items()}
         types = [str, int, int, int, int, int, str]
         is_valid = snapshots and all(list(map(type, each)) == types for each in snapshots.values())
-        return Owner(str(stored["cluster_config_file"]), snapshots) if is_valid else None
+        owner = Owner(str(stored["cluster_config_file"]), snapshots, str(stored.get("aof_dir", "")))
+        return owner if is_valid else None
     except (ValueError, LookupError, TypeError, AttributeError):
         return None
 

@@ -79,6 +79,8 @@ class Claims(Protocol):
 
     def note_snapshot(self) -> None: ...
 
+    def aof_rewritten(self, directory: str) -> None: ...
+
 
 class RdbPersistence:
     """Loads and saves the RDB file. `aux` returns the replication id and offset as auxiliary fields."""
