@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from starling.cluster.node.os.reservations import Reservations
 from starling.tools.lib.local.ports import free_port
 from tests.support.oracle import real_server
 from tests.support.process import client_of, ready
@@ -62,6 +63,17 @@ def test_a_second_server_refuses_the_same_files(up, refusal):
         assert "dump.rdb in /" in refusal(*arguments)
     first.kill()
     assert up()[1].get("k") == "first"
+
+
+@pytest.mark.parametrize("mode", ["no", "yes"])
+def test_a_node_begins_no_second_aof_while_its_predecessor_exits(up, refusal, tmp_path, monkeypatch, mode):
+    up("--cluster-enabled", mode)[0].kill()
+    monkeypatch.chdir(tmp_path)
+    release = Reservations().reserve("appendonlydir/appendonly.aof")  # Its other locks have ended.
+    try:
+        assert "in use by another server" in refusal("--cluster-enabled", mode)
+    finally:
+        release()
 
 
 def test_a_child_that_outlives_its_node_does_not_block_the_start(up, tmp_path):

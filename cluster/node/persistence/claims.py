@@ -52,6 +52,8 @@ class FileClaims:
         self._aof_folder = ""
         """The AOF directory that this node has reserved, if any."""
         self._is_loaded = False
+        self._has_twin = False
+        """Whether another process under the same name had this node's AOF at startup."""
         self.shares_snapshot = False
         """Whether other cluster nodes may write the RDB file too."""
 
@@ -71,6 +73,8 @@ class FileClaims:
             if not own and self._is_free(self._aof_name(self._first)):
                 self._report_stopped_owner(neighbors.owners.get(self._first))
             options.appenddirname = second_folder(options, self._first)
+            if (owner := neighbors.owners.get(own)) and owner.cluster_config_file == config_file(options):
+                self._has_twin = options.cluster_enabled or list(owner.snapshots) == [options.dbfilename]
 
     def _report_stopped_owner(self, owner: Owner | None) -> None:
         """No file shows whether this is a further server, or the AOF's owner with a new name."""
@@ -138,6 +142,8 @@ class FileClaims:
     def _take_aof(self) -> str:
         """Reserves the directory for a new AOF. Another server may have begun one since this node started."""
         options = self._options
+        if self._has_twin and not self._is_loaded:  # If it has exited since, a new AOF would hide its data.
+            raise self._in_use(self._first)
         neighbors = Neighbors(self._files, options)
         for folder in (options.appenddirname, second_folder(options, self._first)):
             if not neighbors.has_aof(folder) and self._reserve(self._aof_name(folder)):
