@@ -54,6 +54,12 @@ Where = Annotated[
         help="Any node of a running cluster on this machine. If omitted, a temporary cluster is started.",
     ),
 ]
+IsRandom = Annotated[
+    bool, typer.Option("--random", help="Inject random faults (the default for a temporary cluster).")
+]
+ScenarioFile = Annotated[
+    Path | None, typer.Option(help="Run the steps in this scenario file or Markdown page.")
+]
 Minutes = Annotated[
     float | None,
     typer.Option(
@@ -86,12 +92,8 @@ Unsharded = Annotated[bool, typer.Option("--unsharded", help="Start an unsharded
 @with_access
 def chaos(
     where: Where = None,
-    is_random: Annotated[
-        bool, typer.Option("--random", help="Inject random faults (the default for a temporary cluster).")
-    ] = False,
-    scenario: Annotated[
-        Path | None, typer.Option(help="Run the steps in this scenario file or Markdown page.")
-    ] = None,
+    is_random: IsRandom = False,
+    scenario: ScenarioFile = None,
     minutes: Minutes = None,
     seed: Seed = None,
     primaries: Primaries = 3,
