@@ -23,6 +23,7 @@ from tests.support.process import Process, Start, ready
 from tests.support.rdb_files import DatabaseRecord, encode_file
 from tests.support.waiting import until
 
+NOT_SYNCED = redis.BusyLoadingError, redis.exceptions.MasterDownError
 pytestmark = pytest.mark.e2e
 ID = b"a" * 40
 FULL = b"+FULLRESYNC " + ID + b" 7\r\n"
@@ -139,7 +140,7 @@ def check_replication(start: Start, client: redis.Redis, folder: Path) -> None:
     _, real = ready(start, folder=folder / "real")
     real.set("other", "real")
     client.replicaof("127.0.0.1", real.connection_pool.connection_kwargs["port"])
-    until("the full sync", lambda: client.get("other") == "real", despite=redis.BusyLoadingError)
+    until("the full sync", lambda: client.get("other") == "real", despite=NOT_SYNCED)
     real.close()
     client.close()
 
@@ -169,6 +170,6 @@ def test_replicas_that_send_garbage(start: Start, tmp_path: Path) -> None:
     assert process.process.poll() is None
     _, replica = ready(start, folder=tmp_path / "replica")
     replica.replicaof("127.0.0.1", port)
-    until("the full sync", lambda: replica.get("kept") == "value", despite=redis.BusyLoadingError)
+    until("the full sync", lambda: replica.get("kept") == "value", despite=NOT_SYNCED)
     replica.close()
     client.close()
