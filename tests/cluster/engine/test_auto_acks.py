@@ -302,6 +302,24 @@ def test_an_operator_replaces_a_dead_primary_without_waiting_for_the_node_timeou
     shard.assert_nothing_lost()
 
 
+def test_a_drained_node_of_two_can_stop_as_soon_as_its_last_slot_has_moved():
+    cluster = Cluster(1, 2, cluster_node_timeout="1000", **DEFAULTS)
+    kept, drained = cluster.hosts
+    kept.call_ok("CLUSTER", "ADDSLOTSRANGE", "0", "16382")
+    drained.call_ok("CLUSTER", "ADDSLOTS", "16383")
+    kept.call_ok("CLUSTER", "MEET", drained.host, "7000")
+    cluster.until(
+        lambda: all(len(each.core.voters.sharded_list.agreed.ids) == 2 for each in cluster.hosts), 5000
+    )
+    cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)), 5000)
+    kept.call_ok("CLUSTER", "SETSLOT", "16383", "IMPORTING", drained.node_id)
+    drained.call_ok("CLUSTER", "SETSLOT", "16383", "MIGRATING", kept.node_id)
+    kept.call_ok("CLUSTER", "SETSLOT", "16383", "NODE", kept.node_id)
+    drained.crash()
+    cluster.run(5000)
+    assert kept.call("RPUSH", KEY, "a") == 1
+
+
 def test_it_acts_as_0_until_the_last_member_is_upgraded_and_never_reverts():
     shard = Shard(**DEFAULTS | {"cluster_write_acks": "0"})
     old = shard.hosts[-1]

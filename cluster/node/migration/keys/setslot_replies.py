@@ -178,5 +178,10 @@ class OpenSlots:
         if self._write_acks.is_on and not self._core.outbox.is_durable:
             return False
         if request.is_claim:
-            return slotset.contains(self._core.me.claims, request.slot)
+            # A source that has given away its last slot may be removed as soon as we reply. If the majority
+            # needs its vote, it must first have handed that over.
+            voters = self._core.voters
+            may_wait = self._world.now_ms() < request.until_ms
+            awaits_vote = may_wait and voters.needs_every_vote() and voters.lag_behind_owners()
+            return slotset.contains(self._core.me.claims, request.slot) and not awaits_vote
         return self._replicas.have_marks(request.offset)
