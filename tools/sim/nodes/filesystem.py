@@ -8,7 +8,6 @@ zeros, as a whole or in parts.
 from __future__ import annotations
 
 import errno
-import itertools
 import os
 import random
 from collections import deque
@@ -18,8 +17,6 @@ from typing import Self
 
 SECTOR_BYTES = 512
 _OVERWRITTEN_KEPT = 3
-_change_times = itertools.count(1)
-"""Stands in for the clock of `st_ctime`, of which only the order matters."""
 
 
 def os_error(number: int, *name: str) -> OSError:
@@ -29,23 +26,24 @@ def os_error(number: int, *name: str) -> OSError:
 class File:
     """An inode. `synced_size` is the extended attribute of FileCalls.set_synced_size()."""
 
-    def __init__(self, data: bytes = b"") -> None:
-        self.data = self.durable = data
+    def __init__(self, change_times: Iterator[int]) -> None:
+        self._change_times = change_times
+        self.data = self.durable = b""
         self.version = self._durable_version = 0
-        self.changed_ns = next(_change_times)
+        self.changed_ns = next(self._change_times)
         self.synced_size: int | None = None
         self._durable_synced_size: int | None = None
         self._overwritten: deque[bytes] = deque(maxlen=_OVERWRITTEN_KEPT)
 
     def append(self, data: bytes) -> None:
         self.data += data
-        self.changed_ns = next(_change_times)
+        self.changed_ns = next(self._change_times)
         self.version += 1
 
     def overwrite(self, data: bytes) -> None:
         self._overwritten.append(self.data)
         self.data = data
-        self.changed_ns = next(_change_times)
+        self.changed_ns = next(self._change_times)
         self.version += 1
 
     def sync(self, data: bytes, version: int) -> None:
@@ -121,6 +119,8 @@ class FileSystem(MutableMapping[str, bytes]):
 
     def __init__(self) -> None:
         self.root = Folder()
+        self.change_times = iter(range(1, 1 << 62))  # Unlike itertools.count(), it can be copied.
+        """Stands in for the clock of `st_ctime`, of which only the order matters."""
         self._changes: list[_Change] = []
 
     def find(self, path: str, *, durable: bool = False) -> File | Folder | None:
@@ -198,7 +198,7 @@ class FileSystem(MutableMapping[str, bytes]):
             inner = folder.entries.setdefault(name, Folder())
             assert isinstance(inner, Folder)
             folder = inner
-        file = folder.entries.setdefault(last, File())
+        file = folder.entries.setdefault(last, File(self.change_times))
         assert isinstance(file, File)
         file.overwrite(data)
         self.sync_path(path)
