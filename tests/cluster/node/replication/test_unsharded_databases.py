@@ -150,6 +150,7 @@ def test_a_removed_node_sets_its_files_aside():
     cluster.run(1000)
     assert keys(cluster.replica) == {}
     kept = data_files(cluster.replica)
+    del files["appendonlydir.owner"]  # It names the server, which stays.
     assert all(kept[f"removed-1/{name}"].startswith(data) for name, data in files.items())
 
 

@@ -50,7 +50,7 @@ def test_the_defaults_are_run_in_every_small_shape_with_no_durability_directive(
 def test_the_loss_is_found_when_a_lone_primary_may_be_replaced(monkeypatch):
     run = partial(try_history, kinds=select(["overlap"]), shards=3)
     with monkeypatch.context() as broken:
-        broken.setattr(SyncRecords, "_are_lost", lambda *_: True)
+        broken.setattr(SyncRecords, "_is_lost", lambda *_: True)
         found = next(each for each in map(run, known_first(range(1, 41))) if each.appends.lost)
     assert run(found.seed).reason == ""
 
