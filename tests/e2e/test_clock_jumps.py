@@ -20,7 +20,9 @@ def test_writes_go_on_when_the_clock_of_the_replica_goes_back(start, tmp_path):
     faked |= {"FAKETIME_CACHE_DURATION": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
     _, primary = ready(start, "--min-replicas-to-write", "1")
     port = primary.get_connection_kwargs()["port"]
-    _, replica = ready(start, "--replicaof", "127.0.0.1", str(port), environment=faked)
+    _, replica = ready(
+        start, "--replicaof", "127.0.0.1", str(port), environment=faked, folder=tmp_path / "replica"
+    )
     until("the replica", lambda: replica.info()["master_link_status"] == "up")
     until("its first ack", lambda: primary.info()["min_slaves_good_slaves"] == 1)
     offset.write_text("-600")

@@ -73,6 +73,7 @@ class WithStarling:
         command, ports = NODE_COMMAND, [free_port(4) for _ in range(3)]
         config = f"{COMMON}cluster-enabled yes\ncluster-unsharded yes\ncluster-settle-ms 300\n"
         config += "cluster-node-timeout 5000\ncluster-script-timeout-ms 1000\ncluster-sick-failover no\n"
+        config += "appendonly no\ncluster-write-acks 0\n"  # As on Redis, so a restart needs a full sync.
         config += "cluster-seeds " + " ".join(f"{HOST}:{port}@{port + 1}" for port in ports)
         nodes = []
         for port in ports:
