@@ -59,7 +59,7 @@ class SimFileCalls:
         if flags & os.O_WRONLY:
             self._scheduler.use_disk("change")
         if flags & os.O_CREAT and self._tree.find(name) is None:
-            self._link({self._tree.entry(name): File(self._tree.change_times)})
+            self._link({self._tree.entry(name): File(self._tree.clock)})
         elif flags & os.O_EXCL:
             raise os_error(errno.EEXIST, name)
         descriptor = next(self._numbers)

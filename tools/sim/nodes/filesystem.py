@@ -23,27 +23,38 @@ def os_error(number: int, *name: str) -> OSError:
     return OSError(number, os.strerror(number), *name)
 
 
+@dataclass(slots=True)
+class ChangeClock:
+    """Stands in for one disk's clock of `st_ctime`, of which mostly the order matters."""
+
+    now_ns: int = 0
+
+    def tick(self) -> int:
+        self.now_ns += 1
+        return self.now_ns
+
+
 class File:
     """An inode. `synced_size` is the extended attribute of FileCalls.set_synced_size()."""
 
-    def __init__(self, change_times: Iterator[int]) -> None:
-        self._change_times = change_times
+    def __init__(self, clock: ChangeClock) -> None:
+        self._clock = clock
         self.data = self.durable = b""
         self.version = self._durable_version = 0
-        self.changed_ns = next(self._change_times)
+        self.changed_ns = self._clock.tick()
         self.synced_size: int | None = None
         self._durable_synced_size: int | None = None
         self._overwritten: deque[bytes] = deque(maxlen=_OVERWRITTEN_KEPT)
 
     def append(self, data: bytes) -> None:
         self.data += data
-        self.changed_ns = next(self._change_times)
+        self.changed_ns = self._clock.tick()
         self.version += 1
 
     def overwrite(self, data: bytes) -> None:
         self._overwritten.append(self.data)
         self.data = data
-        self.changed_ns = next(self._change_times)
+        self.changed_ns = self._clock.tick()
         self.version += 1
 
     def sync(self, data: bytes, version: int) -> None:
@@ -119,8 +130,7 @@ class FileSystem(MutableMapping[str, bytes]):
 
     def __init__(self) -> None:
         self.root = Folder()
-        self.change_times = iter(range(1, 1 << 62))  # Unlike itertools.count(), it can be copied.
-        """Stands in for the clock of `st_ctime`, of which only the order matters."""
+        self.clock = ChangeClock()
         self._changes: list[_Change] = []
 
     def find(self, path: str, *, durable: bool = False) -> File | Folder | None:
@@ -198,7 +208,7 @@ class FileSystem(MutableMapping[str, bytes]):
             inner = folder.entries.setdefault(name, Folder())
             assert isinstance(inner, Folder)
             folder = inner
-        file = folder.entries.setdefault(last, File(self.change_times))
+        file = folder.entries.setdefault(last, File(self.clock))
         assert isinstance(file, File)
         file.overwrite(data)
         self.sync_path(path)

@@ -169,12 +169,11 @@ def test_an_aof_that_was_edited_after_it_was_turned_off_is_loaded():
 
 
 @pytest.mark.parametrize(("commands", "appendonly"), [("SET a left; BGREWRITEAOF", "no"), ("PING", "yes")])
-def test_a_backup_is_loaded_after_a_chown_of_the_directory(monkeypatch, commands, appendonly):
+def test_a_backup_is_loaded_after_a_chown_of_the_directory(commands, appendonly):
     backup = after("SET a backup; SAVE").disk.contents["dump.rdb"]
     single = after(commands, appendonly="yes")
     single.simulation.run_for(2000)
-    now_ns = single.world.unix_ms() * 10**6
-    monkeypatch.setattr("starling.tools.sim.nodes.filesystem._change_times", count(now_ns))
+    single.disk.contents.clock.now_ns = single.world.unix_ms() * 10**6
     single.disk.contents.update({"dump.rdb": backup, **single.disk.contents})
     assert loaded(single, appendonly=appendonly) == "backup"
 
