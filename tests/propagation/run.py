@@ -349,7 +349,8 @@ class Run:
         node.persistence.aof.flush(force=True)
         simulation, disk = Simulation(0), SimDisk()
         simulation.now_us = self.simulation.now_us + 2_000_000
-        disk.contents = dict(host.disk.contents)
+        disk.contents.clock.now_ns = host.disk.contents.clock.now_ns  # A copy is newer than its original.
+        disk.contents.update(host.disk.contents)
         world = SimWorld(simulation, Network(simulation), host.host, disk, 0)
         copy, loaded = ServerNode(world, self._cluster.options()), []
         now_ms = simulation.now_ms

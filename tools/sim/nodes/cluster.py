@@ -45,7 +45,9 @@ class SimHost:
         self.host = host
         self.settings = settings or {}
         self.disk = SimDisk()
-        self.disk.contents.update(files or {})
+        if files:  # A copy must not get its original's file times by chance.
+            self.disk.contents.clock.now_ns = cluster.simulation.now_us
+            self.disk.contents.update(files)
         self.world: SimWorld
         self.node: ServerNode
         self._cluster = cluster
