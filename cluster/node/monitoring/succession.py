@@ -19,8 +19,7 @@ def succession_fields(server: Server, core: Core, now_ms: int) -> dict[str, str 
         replicas = server.primary_side.replicas
         fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replicas, now_ms)))
     if old := core.auto_acks_wait_for:
-        addresses = sorted(peer.client_address.replace(":", ".") for peer in old)
-        fields["cluster_write_acks_waits_for"] = ",".join(addresses)
+        fields["cluster_write_acks_waits_for"] = ",".join(sorted(peer.client_address for peer in old))
     if core.local_copy.lost_writes_ms is not None:
         fields["cluster_lost_writes_age_ms"] = now_ms - core.local_copy.lost_writes_ms
     if core.indirect_ids:
