@@ -174,11 +174,11 @@ def test_config_set_refuses_the_files_of_another_server(up, tmp_path):
     other = tmp_path / "other"
     _, client = up(*A, "--enable-protected-configs", "yes")
     up(*B)
-    stranger, _ = up(folder=other)
+    other_server, _ = up(folder=other)
     for name, value in (("dbfilename", "b.rdb"), ("dir", str(other))):
         with pytest.raises(redis.ResponseError, match="in use by another server"):
             client.config_set(name, value)
-    stranger.kill()
+    other_server.kill()
     with pytest.raises(redis.ResponseError, match="in use by another server"):
         client.config_set("dir", str(other))
     client.save()

@@ -1,6 +1,6 @@
 """Finds a node's AOF in a directory that other servers may use too (docs/reference/data-files.md).
 
-Standalone servers are told apart by `dbfilename`, and cluster nodes by `cluster-config-file`. The first one
+`dbfilename` identifies a standalone server, and `cluster-config-file` a cluster node. The first one
 gets `appenddirname` for its AOF. Each further one gets that name with its own appended.
 """
 

@@ -1,4 +1,4 @@
-"""A node keeps its writes unless it is told not to: the defaults of appendonly and appendfsync."""
+"""Tests the defaults of appendonly and appendfsync, with which a node keeps its writes."""
 
 import random
 
