@@ -8,12 +8,13 @@ from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
 
 _TIMEOUT = "cluster-node-timeout"
+_STALE_READS = "cluster-allow-reads-when-down"
 _VALUES = {
     _TIMEOUT: (NODE_TIMEOUT_MS // 2, NODE_TIMEOUT_MS, 4 * NODE_TIMEOUT_MS),
     "cluster-fast-failover": ("yes", "no"),
     "cluster-write-acks-timeout-ms": (300, 1000),
     "cluster-require-full-coverage": ("yes", "no"),
-    "cluster-allow-reads-when-down": ("yes", "no"),
+    _STALE_READS: ("yes", "no"),
     "repl-diskless-sync": ("yes", "no"),
     "repl-diskless-load": ("disabled", "swapdb"),
 }
@@ -61,6 +62,8 @@ class MixedSettings:
 
     def _change(self, name: str) -> None:
         rng, hosts = self._random, self._state.cluster.hosts
+        if name == _STALE_READS and self._state.cluster.acknowledges_alone:
+            return  # With `auto`, this directive asks for reads that are not linearizable.
         primaries = [host for host in hosts if host.core.me.owned] or hosts
         group = rng.choice((primaries, [rng.choice(primaries)], rng.sample(hosts, len(hosts) // 2)))
         groups = [group, [host for host in hosts if host not in group]]
