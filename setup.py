@@ -105,6 +105,7 @@ FULLY_OPTIMIZED = (
     "starling.cluster.search.text.occurrences",
     "starling.cluster.search.text.patterns",
     "starling.cluster.server.aof_buffer",
+    "starling.cluster.server.stored_writes",
     "starling.cluster.store.bloom.",
     "starling.cluster.store.json.",
     "starling.cluster.store.keyspace",

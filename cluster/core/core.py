@@ -326,11 +326,6 @@ class Core:
         return self._components.reelection.won_epoch
 
     @property
-    def electable_predecessor(self) -> str:
-        """The id of the primary that this node has just replaced, if it has all of this node's data."""
-        return self._components.in_sync.electable_predecessor()
-
-    @property
     def is_failing_over(self) -> bool:
         """Whether this node takes part in a manual failover, as the primary or as the replica."""
         return self._components.manual_status.is_pending

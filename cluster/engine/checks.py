@@ -13,7 +13,7 @@ from typing import Final
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot
 from starling.cluster.engine.unknown import unknown_subcommand
-from starling.cluster.engine.write_acks import CLIENT_KINDS, is_unused
+from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
 from starling.cluster.server.server import Server
@@ -247,7 +247,11 @@ def check_hand_over(server: Server, request: Request) -> Reply:
     holds the requests that name a key of those slots.
     """
     core = server.core
-    if core is None or not server.slot_state.holds_writes or request.session.kind not in CLIENT_KINDS:
+    if (
+        core is None
+        or not server.slot_state.holds_writes
+        or request.session.kind not in (Kind.NORMAL, Kind.PUBSUB)
+    ):
         return PASS
     commands = [(request.entry, request.argv), *request.queued]
     keyless = [entry for entry, argv in commands if not keys_of(entry, argv, [])]
@@ -332,6 +336,14 @@ def check_disk_errors(server: Server, request: Request) -> Reply:
         b"errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check "
         b"the Redis logs for details about the RDB error."
     )
+
+
+def check_disk_backlog(server: Server, request: Request) -> Reply:
+    """Postpones writes while too many wait for the disk. A script cannot wait at its first write."""
+    if not server.stored.is_full:
+        return PASS
+    may_write = request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
+    return LATER if may_write else PASS
 
 
 def check_min_replicas(server: Server, request: Request) -> Reply:
@@ -528,6 +540,7 @@ CHECKS: tuple[Check, ...] = (
     check_busy_script,
     check_replica_access,
     check_hand_over,
+    check_disk_backlog,
     check_paused,
     check_late_asking,
     delete_dropped_documents,

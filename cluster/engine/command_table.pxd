@@ -16,9 +16,12 @@ cdef class CommandEntry:
     cdef public int argc_min, first_arg_index, targets, first_key, last_key, key_step
     cdef public int count_index, counted_offset, counted_step
     cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, allowed_in_scripts, runs_scripts, implies_asking, only_reads
-    cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots, spans_slots
+    cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots, spans_slots, is_search
 
     cpdef bint can_run(self, Py_ssize_t argc) except -1
+    cpdef bint is_fanned_out(self, object session) except -1
+    @cython.locals(last=Py_ssize_t)
+    cpdef list keys(self, list argv)
     @cython.locals(index=cython.int, step=cython.int, last=cython.int, slot=cython.int)
     cpdef int slot(self, list argv) except -3
     @cython.locals(index=Py_ssize_t, count=cython.int, common=cython.int)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from starling.cluster.commands import BUILT_IN
 from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
-from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
+from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.fast_reader import intern_name
@@ -88,6 +88,7 @@ class CommandEntry:
         "is_denyoom",
         "is_keyed",
         "is_queued",
+        "is_search",
         "key_finder",
         "key_step",
         "last_key",
@@ -122,6 +123,7 @@ class CommandEntry:
         self.is_queued = spec.name not in UNQUEUED and "no_multi" not in self.flags
         self.is_keyed = bool(spec.key_specs) or spec.key_finder is not None
         self.may_cross_slots = self.is_keyed and not 0 < self.first_key == self.last_key
+        self.is_search = spec.group == "search"
         self.spans_slots = spec.spans_slots
         self.writes = spec.writes
         self.may_replicate = spec.writes or "may_replicate" in self.flags
@@ -165,6 +167,18 @@ class CommandEntry:
         """Returns whether the command has a handler and accepts `argc` arguments, counting its name."""
         fits = argc == self.argc_min or (argc > self.argc_min and not self.has_fixed_arity)
         return fits and not self.is_container
+
+    def is_fanned_out(self, session: Session) -> bool:
+        """Returns whether a node of a sharded cluster only passes this request on to the shards, which apply
+        their own rules.
+        """
+        return self.is_search and session.origin.stream is None
+
+    def keys(self, argv: list[bytes]) -> list[bytes]:
+        if not self.key_step:
+            return self.spec.keys(argv) if self.is_keyed else []
+        last = self.last_key if self.last_key >= 0 else len(argv) + self.last_key
+        return argv[self.first_key : last + 1 : self.key_step]
 
     def slot(self, argv: list[bytes]) -> int:
         """Returns the hash slot of the request's keys, NO_KEYS if it has none, or SEVERAL_SLOTS if they are

@@ -36,7 +36,6 @@ from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
-from starling.cluster.engine.write_acks import is_fanned_out
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, Kind, Session
 from starling.cluster.session.waiters import Waiter
@@ -264,7 +263,7 @@ class Engine:
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
         router, checks = session.origin.router, CHECKS if session.origin.stream is None else STREAM_CHECKS
-        if is_fanned_out(self._server, session, found.spec):
+        if self._server.is_sharded and found.is_fanned_out(session):
             checks = FAN_OUT_CHECKS
         for check in SENTINEL_CHECKS if is_sentinel else checks if router is None else ENTRY_CHECKS:
             error = check(self._server, request)

@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
 from starling.cluster.engine.invoke cimport invoke
 from starling.cluster.engine.propagate cimport Propagation
-from starling.cluster.engine.unstored_writes cimport UnstoredWrites
+from starling.cluster.engine.unsafe_writes cimport UnsafeWrites
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.event_loop cimport LoopStatistics
@@ -23,7 +23,7 @@ cdef int _SEVERAL_SLOTS
 @cython.final
 cdef class Executor:
     cdef Server _server
-    cdef CommandTable _table
+    cdef readonly CommandTable table
     cdef Propagation _propagation
     cdef Replication _replication
     cdef Waiters _waiters
@@ -33,7 +33,8 @@ cdef class Executor:
     cdef list _deferred
     cdef Session _serving, _waking
     cdef readonly object unblocker, fast_path
-    cdef readonly UnstoredWrites unstored
+    cdef readonly UnsafeWrites unsafe
+    cdef bint _may_write
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
@@ -49,6 +50,8 @@ cdef class Executor:
     @cython.locals(entry=CommandEntry, earlier_ns=cython.longlong)
     cpdef object call_from_primary(self, Session session, list argv)
     cpdef bint is_nested(self) except -1
+    @cython.locals(depth=cython.int)
+    cpdef bint is_writing(self) except -1
     @cython.locals(context=Context)
     cpdef Session current_client(self)
     cpdef bint awaits_reply(self, Session session) except -1

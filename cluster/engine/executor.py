@@ -14,7 +14,7 @@ from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
-from starling.cluster.engine.unstored_writes import UnstoredWrites
+from starling.cluster.engine.unsafe_writes import UnsafeWrites
 from starling.cluster.server.acl_errors import denied_in_exec
 from starling.cluster.server.context import Context
 from starling.cluster.server.latency import round_duration
@@ -51,7 +51,7 @@ class Executor:
 
     def __init__(self, server: Server, table: CommandTable, propagation: Propagation) -> None:
         self._server = server
-        self._table = table
+        self.table = table
         self._propagation = propagation
         self._replication = server.replication
         self._waiters = server.waiters
@@ -64,7 +64,9 @@ class Executor:
         self._deferred: list[Callable[[], object]] = []
         self.fast_path = FastPath(server, table)
         self.unblocker = Unblocker(server, table, self.fast_path, self._retry_blocked, self._record_blocked)
-        self.unstored = UnstoredWrites(server)
+        self.unsafe = UnsafeWrites(server, table)
+        propagation.unsafe = self.unsafe
+        self._may_write = False
         self.ended_ns = 0
         """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
 
@@ -75,7 +77,7 @@ class Executor:
         context.argv = argv
         session.last_command = entry.name
         session.last_interaction_ms = self._clock.monotonic_ms()
-        self._serving = session
+        self._serving, self._may_write = session, entry.writes
         dirty = server.dirty
         reply: Reply
         if server.monitors.sessions and "skip_monitor" in entry.flags:
@@ -157,14 +159,13 @@ class Executor:
         """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is
         checked again; the command passed the other pre-execution checks when it was queued.
         """
-        entry = self._table.find_propagated(argv)  # An import runs its commands this way too.
+        entry = self.table.find_propagated(argv)  # An import runs its commands this way too.
         assert entry is not None  # it was found when it was queued
         outer_command = session.last_command
         denied, user = None, session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             denied = denied_in_exec(self._server, session, entry.spec, argv)
-        if self.unstored.error:
-            self.unstored.note_call(entry.spec, argv)
+        self.unsafe.note_call(entry, argv)
         reply = self.call(session, entry, argv) if denied is None else denied
         session.last_command = outer_command
         return reply
@@ -174,8 +175,7 @@ class Executor:
         reply. Afterwards the client that started the script is the current client again.
         """
         client = self._serving
-        if self.unstored.error:
-            self.unstored.note_call(entry.spec, argv)
+        self.unsafe.note_call(entry, argv)
         reply = self.call(session, entry, argv)
         self._serving = client
         return reply
@@ -184,7 +184,7 @@ class Executor:
         """Runs a command from the primary's replication stream, and returns its reply. Its writes are only
         queued for the AOF; the caller must call Propagation.flush(), and then wake blocked clients.
         """
-        entry = self._table.find_propagated(argv)
+        entry = self.table.find_propagated(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         earlier_ns = entry.stats.spent_ns
@@ -198,7 +198,7 @@ class Executor:
 
     def call_from_file(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs a command from the AOF, without statistics or propagation."""
-        entry = self._table.find_propagated(argv)
+        entry = self.table.find_propagated(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         context: Context = session.context
@@ -261,7 +261,7 @@ class Executor:
             entry.stats.count(usec)
 
     def _entry_of(self, waiter: Waiter) -> CommandEntry:
-        entry = self._table.find(waiter.argv)
+        entry = self.table.find(waiter.argv)
         assert entry is not None  # it was found when the client blocked
         return entry
 
@@ -270,6 +270,11 @@ class Executor:
     def is_nested(self) -> bool:
         """Returns whether the current command runs inside EXEC or a script, where it cannot block."""
         return self._propagation.depth > 1
+
+    def is_writing(self) -> bool:
+        """Returns whether a client's write, transaction or script is running on this primary."""
+        depth = self._propagation.depth
+        return (depth > 1 or (depth == 1 and self._may_write)) and self._replication.primary is None
 
     def is_mid_request(self) -> bool:
         """Returns whether the data may hold part of a request, which a snapshot must not capture."""

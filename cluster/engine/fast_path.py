@@ -73,6 +73,7 @@ class FastPath:
         return self.allows_reads() and not (
             self._replication.primary is not None
             or self._server.lacks_in_sync_replicas
+            or self._server.stored.is_full
             or self._replicated_slots.import_stage
             or self._deletions
             or (self._server.min_replicas and self._lacks_good_replicas())

@@ -18,7 +18,6 @@ class InSyncChoice:
     - `agreed`: the present set, or None on a new primary, which has been one for `waited_ms`.
     - `answered`: the offset that a replica needs in order to join.
     - `left_offset`: our offset when a member last announced its shutdown.
-    - `inherited_offset`: our offset at the promotion, or None once we have written.
     """
 
     core: Core
@@ -27,7 +26,6 @@ class InSyncChoice:
     agreed: tuple[str, ...] | None
     answered: int
     left_offset: int
-    inherited_offset: int | None
     waited_ms: int
     timeout_ms: int
     has_successors: bool
@@ -59,14 +57,7 @@ class InSyncChoice:
             return staying if has_enough else members
         if self.agreed is not None:
             return members - {*filter(self._must_leave, progress.stalled)}
-        if not self._should_stop_waiting():
-            return None
-        # The primary that we have replaced stays electable while it is away, if it has all our data.
-        predecessor = self.core.electable_predecessor
-        if predecessor and self.inherited_offset is not None and not progress.has_acked(predecessor):
-            progress.assume(predecessor, self.inherited_offset)
-            members.add(predecessor)
-        return members
+        return members if self._should_stop_waiting() else None
 
     def _shard(self) -> list[Peer]:
         """Returns the other members of the shard, without those whose AOF keeps them from joining the set."""

@@ -9,12 +9,18 @@ from starling.protocol.reused_lists cimport drop_all
 cdef int _AOF, _REPLICAS, _OBSERVER
 
 
+cdef class WriteList:
+    cpdef bint is_kept(self) except -1
+    cpdef add(self, list argv)
+
+
 @cython.final
 cdef class Propagation:
     cdef AofBuffer _aof_buffer
     cdef Replication _replication
     cdef object _out_of_memory
     cdef public object observer
+    cdef public WriteList unsafe
     cdef public list pending
     cdef list _spare
     cdef public int depth, targets

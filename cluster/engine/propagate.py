@@ -29,6 +29,16 @@ REPLICAS, ALL = _REPLICAS, _AOF | _REPLICAS
 WriteObserver = Callable[[list[list[bytes]]], None]
 
 
+class WriteList:
+    """Takes each write once it is in the stream and the AOF buffer. unsafe_writes.py extends this class."""
+
+    def is_kept(self) -> bool:
+        return False
+
+    def add(self, argv: list[bytes]) -> None:
+        pass
+
+
 class Propagation:
     """Buffers executed writes until they are appended to the replication stream and the AOF.
 
@@ -45,6 +55,7 @@ class Propagation:
         "observer",
         "pending",
         "targets",
+        "unsafe",
     )
 
     def __init__(
@@ -60,6 +71,7 @@ class Propagation:
         self.depth = 0
         """The number of nested calls in progress: 0 between requests, 2 or more inside EXEC or a script."""
         self.targets = ALL
+        self.unsafe = WriteList()
         self.observer: WriteObserver | None = None
         """Receives the writes of each flush(), without MULTI and EXEC, whatever `targets` says."""
 
@@ -104,6 +116,9 @@ class Propagation:
         self.pending = [] if spare is None else spare
         try:
             self._feed_all(pending, together, to_replicas)
+            if to_replicas and self.unsafe.is_kept():
+                for _, argv, _ in pending:
+                    self.unsafe.add(argv)
             if self.observer is not None and to_replicas:
                 writes = [argv for _, argv, targets in pending if targets & _OBSERVER]
                 if writes:

@@ -4,7 +4,6 @@ cimport cython
 @cython.final
 cdef class Progress:
     cdef public long long offset, awaited, since_ms, lag_ms
-    cdef public bint is_assumed
 
     cpdef await_next(self, long long written, long long now_ms)
 

@@ -10,8 +10,7 @@ class Progress:
 
     def __init__(self) -> None:
         self.offset = -1
-        """The offset that it has acknowledged or, with `is_assumed`, is known to have without an ack."""
-        self.is_assumed = False
+        """The offset that it has acknowledged."""
         self.awaited, self.since_ms = -1, 0
         """The offset that it must acknowledge next, and the time since when."""
         self.lag_ms = 0
@@ -19,7 +18,7 @@ class Progress:
 
     def await_next(self, written: int, now_ms: int) -> None:
         """Begins the wait for the latest write, unless an earlier one is still awaited."""
-        if self.offset >= self.awaited and not self.is_assumed:
+        if self.offset >= self.awaited:
             self.lag_ms = now_ms - self.since_ms
             self.awaited, self.since_ms = written, now_ms
 
@@ -48,16 +47,14 @@ class ReplicaProgress:
 
     def acked(self, node_id: str, offset: int) -> Progress:
         progress = self.of(node_id)
-        progress.offset = offset if progress.is_assumed else max(offset, progress.offset)
-        progress.is_assumed = False
+        progress.offset = max(offset, progress.offset)
         if self.disconnected:
             self.disconnected.discard(node_id)
         return progress
 
     def forget_beyond(self, offset: int) -> None:
         for each in self._by_node.values():
-            if not each.is_assumed:
-                each.offset = min(each.offset, offset)
+            each.offset = min(each.offset, offset)
 
     def keep_only(self, node_ids: set[str]) -> None:
         """Forgets the other replicas, which may return with less data."""
@@ -70,12 +67,7 @@ class ReplicaProgress:
 
     def has_acked(self, node_id: str, offset: int = 0) -> bool:
         progress = self._by_node.get(node_id)
-        return (-1 if progress is None or progress.is_assumed else progress.offset) >= offset
-
-    def assume(self, node_id: str, offset: int) -> None:
-        """Records that a disconnected node has the data up to `offset`. It is stalled until its first ack."""
-        progress = self.of(node_id)
-        progress.offset, progress.is_assumed = offset, True
+        return (-1 if progress is None else progress.offset) >= offset
 
     def update(
         self, members: Iterable[str], written: int, now_ms: int, late_ms: int, stalled_ms: int
@@ -85,7 +77,7 @@ class ReplicaProgress:
         for each in members:
             progress = self.of(each)
             progress.await_next(written, now_ms)
-            if progress.is_assumed or now_ms - progress.since_ms > stalled_ms:
+            if now_ms - progress.since_ms > stalled_ms:
                 self.late.add(each)
                 self.stalled.add(each)
             elif now_ms - progress.since_ms > late_ms:

@@ -8,14 +8,14 @@ when replies may be sent:
 - A write is answered once every replica that is in the in-sync set, or proposed for it, has acknowledged the
   write's offset, and the set has the configured size. While the set is too small, writes are rejected before
   they execute.
-- Any other reply of a command that can access data is a read, even an error. It may have seen an
-  unacknowledged write. It is sent once all in-sync replicas have that write, however few they are, and only
-  while this primary holds a read lease: a time-limited promise that no other node acknowledges newer writes.
+- A read is answered once all in-sync replicas have the writes that it has seen (reply_rules.py), however few
+  they are, and only while this primary holds a read lease: a time-limited promise that no other node
+  acknowledges newer writes.
 - A replica joins the set once it has every write that was ever answered. A replica that is too slow to
   acknowledge is removed if enough replicas remain.
 - Otherwise it stays, because no write can be acknowledged without it, and it must remain electable in case
   this primary dies. Once it has *stalled*, writes are rejected. Reads continue, except those of the keys that
-  it may lack (unconfirmed_keys.py). It is removed for such a read only if it is gone anyway.
+  it may lack. It is removed for such a read only if it is gone anyway.
 - No write executes while a replica that has announced its shutdown is in the set, since nobody might ever
   acknowledge it. That replica first acknowledges the earlier writes, and is removed if enough others remain.
 
@@ -28,15 +28,11 @@ An ack counts only from a replica that knows the epoch of this primary's last el
 follow the winner of an earlier election, and lose what it has acknowledged.
 
 With `appendfsync always`, a node acknowledges nothing while its AOF is incomplete (`Replication.awaits_aof`),
-so the files of the primary and of each in-sync replica hold every acknowledged write.
+so the files of the primary and of each in-sync replica hold every acknowledged write. The primary's disk then
+counts like one more replica, and may be the last to have a write.
 
 A node that has just become primary answers nothing until the voters have first agreed on a set. The data that
 it had at that moment counts as answered.
-
-An ASK redirect tells the client that a key is no longer here, and the client then writes it on another shard.
-The redirect is held until enough replicas have every write so far; otherwise a promoted replica could bring
-the old key back. Listing or counting the keys of a migrating slot is held for the same reason: tools use it
-to decide that the migration is complete.
 
 A primary that neither owns nor imports slots has no agreed set, because no replica is ever elected to replace
 it. All its connected replicas count as in sync.
@@ -44,26 +40,19 @@ it. All its connected replicas count as in sync.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.engine.ack_requirement import AckRequirement
 from starling.cluster.engine.in_sync_choice import InSyncChoice
 from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
-from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
+from starling.cluster.engine.requirement import Requirement
+from starling.cluster.engine.unsafe_writes import UnsafeWrites
+from starling.cluster.engine.waiting_replies import WaitingReplies
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Connection, Kind, Session
-from starling.cluster.spec.command import COMMANDS, CommandSpec
-from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
+from starling.cluster.session.session import Session
 from starling.protocol.reused_lists import holds
 
-_NORMAL, _PUBSUB = Kind.NORMAL, Kind.PUBSUB
-CLIENT_KINDS = (_NORMAL, _PUBSUB)
-"""With RESP3, a subscribed client can read and write too."""
-KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _FOREVER_MS = 1 << 60
 """Limits times and timeouts, so that their sum fits a C integer."""
 
@@ -80,32 +69,6 @@ def is_unused(server: Server) -> bool:
     return not (core.importing or server.primary_side.replicas)
 
 
-def is_fanned_out(server: Server, session: Session, spec: CommandSpec) -> bool:
-    """Returns whether this node only passes a request on to the shards, which apply their own rules."""
-    return server.is_sharded and spec.group == "search" and session.origin.stream is None
-
-
-class WaitingConnection(Connection):
-    """A client connection whose replies wait until the replicas have the writes that they depend on."""
-
-    def send(self) -> None:
-        """Sends the replies that are ready."""
-
-    def release(self, overdue_ms: int = 0) -> None:
-        """Sends the delayed replies that are acknowledged, and errors for those whose deadline is at most
-        `overdue_ms`, by default the present time.
-        """
-
-    def aof_failed(self) -> None:
-        """Replaces the replies that wait for the AOF with errors (unstored_writes.py)."""
-
-    def aof_flushed(self) -> None:
-        """Ends the replies' wait for the AOF."""
-
-    def held_bytes(self) -> int:
-        return 0
-
-
 class WriteAcks:
     """Tracks replica acknowledgements on a primary, and decides when the replies delayed by
     `cluster-write-acks` may be sent.
@@ -116,11 +79,10 @@ class WriteAcks:
     are on the monotonic clock.
     """
 
-    def __init__(self, server: Server) -> None:
-        self._server = server
+    def __init__(self, server: Server, unsafe: UnsafeWrites) -> None:
+        self._server, self._unsafe, self._stored = server, unsafe, server.stored
         self._replication = server.replication
         self._core = server.core
-        server.buffers.write_ack_bytes, server.queries.await_acks = self._size_bytes, self._await_acks
         self.is_on = False
         self.acknowledged = self.confirmed = -1
         self._written = self._start_offset = 0
@@ -130,8 +92,6 @@ class WriteAcks:
         self._epoch = 0
         """The config epoch that a replica must know."""
         self._progress = ReplicaProgress()
-        self._unconfirmed: UnconfirmedKeys | None = None
-        """The keys that late replicas may lack, or None while no replica is late."""
         self._held_read = 0, 0
         """The offset that the latest held read waits for, and its deadline."""
         self._started_ms = 0
@@ -147,8 +107,8 @@ class WriteAcks:
         self._owned_ms = -1
         """The last time at which this node was seen to own slots, or -1."""
         self._script_had_slots = False
-        self._waiting: dict[WaitingConnection, None] = {}
-        self._now_ms = 0
+        self.waiting = WaitingReplies()
+        self._now_ms = self._request_ms = 0
         self._stable_set: list[Progress] = []
         """The in-sync set, while it is large enough and no ack of a member can change it."""
         self._is_alone = False
@@ -173,87 +133,66 @@ class WriteAcks:
 
     # Held replies
 
-    def requirement_for(
-        self, session: Session, argv: list[bytes], reply: Reply, before: int, now_ms: int
-    ) -> AckRequirement | None:
-        """Returns the replica acknowledgement that a reply must wait for under `cluster-write-acks`, or None
-        if it can be sent now.
-
-        `before` is `session.write_offset` from before the request ran; if that has changed, the request was a
-        write.
-        """
-        is_client = session.kind is _NORMAL or session.kind is _PUBSUB
-        if not is_client or self._replication.primary is not None:
-            return None
+    def covers(self, session: Session, now_ms: int) -> bool:
+        """Returns whether the reply that a client gets now may need acks. The next calls are about it."""
+        if self._replication.primary is not None:
+            return False
         if session.last_command == "cluster|importapply" and self._server.import_stage.name:
-            return None  # A failover discards an unfinished copy, and CLUSTER IMPORT COMPLETE does wait.
+            return False  # A failover discards an unfinished copy, and CLUSTER IMPORT COMPLETE does wait.
         self._update_slot_ownership(now_ms)
         if self._was_without_slots() and is_unused(self._server):
-            return None
-        deadline_ms = max(now_ms, self._timeouts_from_ms) + self._patience_ms
+            return False
+        self._request_ms = now_ms
         if self._is_alone:
             self.advance_alone()
-        if session.write_offset != before:
-            self._written = max(self._written, session.write_offset)
-            self._client_offset = max(self._client_offset, session.write_offset)
-            if self._is_alone and session.write_offset <= self.acknowledged:
-                return None
-            return AckRequirement(session.write_offset, now_ms, deadline_ms, True)  # noqa: FBT003 - a keyword is slow
-        offset = max(self._written, self._replication.data_offset)
-        if offset <= min(self.acknowledged, self.confirmed) and self.read_lease_ends_ms() >= now_ms:
-            return None  # No reply would wait, so the command does not matter.
-        # After a delayed EXEC, `argv` is the transaction's last command.
-        spec = COMMANDS[b"exec"] if session.last_command == "exec" else self._server.runner.lookup(argv)
-        # A script can return any error, so the text does not show whether the request was executed.
-        if type(reply) is ErrorReply and reply is session.rejection:
-            redirects = reply.startswith(b"ASK ")
-            if not redirects:
-                return None
-        elif spec is None or reply is QUEUED or is_fanned_out(self._server, session, spec):
-            return None
-        else:
-            redirects = type(reply) is not ErrorReply and self._lists_migrating_slot(spec, argv)
-            if not redirects and not reads_data(spec):
-                return None
-        offset = self._await_all_changes()
-        redirects = redirects and self._has_unacknowledged_writes()
-        if not redirects and offset > self.confirmed:
-            keys = self._unconfirmed
-            if keys is None or spec is None or keys.may_affect(spec, argv, offset):
-                self._held_read = offset, deadline_ms
-            else:
-                offset = self.confirmed
-        if (
-            self.acknowledged if redirects else self.confirmed
-        ) >= offset and self.read_lease_ends_ms() >= now_ms:
-            return None
-        return AckRequirement(offset, now_ms, deadline_ms, writes=False, redirects=redirects)
+        return True
 
-    def _has_unacknowledged_writes(self) -> bool:
+    def deadline_ms(self) -> int:
+        return max(self._request_ms, self._timeouts_from_ms) + self._patience_ms
+
+    def note_write(self, offset: int) -> bool:
+        """Returns whether the write is acknowledged already."""
+        self._written = max(self._written, offset)
+        self._client_offset = max(self._client_offset, offset)
+        return self._is_alone and offset <= self.acknowledged
+
+    def is_any_read_safe(self) -> bool:
+        offset = max(self._written, self._replication.data_offset)
+        return offset <= self.acknowledged and self.may_show(offset)
+
+    def may_show(self, offset: int) -> bool:
+        return offset <= self.confirmed and self.read_lease_ends_ms() >= self._request_ms
+
+    def hold_read(self, need: Requirement, offset: int) -> None:
+        need.offset, need.request_ms, need.deadline_ms = offset, self._request_ms, self.deadline_ms()
+        if offset > self.confirmed and not need.redirects:
+            self.await_all_changes()
+            self._held_read = max(offset, self._held_read[0]), need.deadline_ms
+
+    def is_met(self, need: Requirement) -> bool:
+        if need.writes:
+            return need.offset <= self.acknowledged
+        safe = self.acknowledged if need.redirects else self.confirmed
+        return need.offset <= safe and need.request_ms <= self.read_lease_ends_ms()
+
+    def has_unacknowledged_writes(self) -> bool:
         """The data that this node had when it became primary counts as acknowledged."""
         written = max(self._client_offset, self._server.slot_state.write_offset)
         return written > max(self._start_offset, self.acknowledged)
 
-    def _await_all_changes(self) -> int:
+    def await_all_changes(self) -> int:
         """Returns the offset of the latest change to the data, and requests acks if no reply has done so.
 
         No reply has for an eviction, a write under CLIENT REPLY OFF, or one that is waking blocked clients.
         Nor has the reply to a client that disconnected before the stream was sent.
         """
         replication = self._replication
-        is_orphaned = self._getack_offset < self._written and not self._waiting
+        is_orphaned = self._getack_offset < self._written and not self.waiting.connections
         if replication.data_offset > self._written or (is_orphaned and self._written > self._start_offset):
             self._written = self._getack_offset = max(self._written, replication.data_offset)
             if self._written > self.confirmed and not replication.offset_frozen:
                 replication.ask_for_acks()
         return self._written
-
-    def _await_acks(self) -> Callable[[], bool]:
-        offset = self._await_all_changes() if self.is_on and self._replication.primary is None else None
-        return lambda: offset is None or not self.is_on or self.confirmed >= offset
-
-    def _lists_migrating_slot(self, spec: CommandSpec, argv: list[bytes]) -> bool:
-        return self._core is not None and spec.name in KEY_LISTINGS and int(argv[2]) in self._core.migrating
 
     def read_lease_ends_ms(self) -> int:
         """Returns the monotonic time at which this primary's read lease ends.
@@ -268,43 +207,41 @@ class WriteAcks:
             return self._now_ms + self._timeout_ms
         return self._lease_ends_ms
 
-    def wait(self, connection: WaitingConnection) -> None:
-        """Registers a connection whose replies wait for acknowledgements, so that release() notifies it."""
-        self._waiting[connection] = None
-
-    def forget(self, connection: WaitingConnection) -> None:
-        """Unregisters a client connection that no longer has replies waiting for replica acknowledgements."""
-        self._waiting.pop(connection, None)
-
     def holds_writes(self) -> bool:
-        return bool(self._waiting) and self._client_offset > max(self._start_offset, self.acknowledged)
-
-    def release(self, overdue_ms: int = 0) -> None:
-        """Makes each waiting connection send the replies that are acknowledged or overdue."""
-        for connection in [each for each in self._waiting]:  # noqa: C416 - list() needs an iterator
-            connection.release(overdue_ms)
-
-    def abort(self) -> None:
-        """Replaces every reply that is not acknowledged with an error."""
-        self.release(4 * _FOREVER_MS)
+        return bool(self.waiting.connections) and self._client_offset > max(
+            self._start_offset, self.acknowledged
+        )
 
     # Acknowledgements from replicas
 
     def wants_acks(self) -> bool:
         """Returns whether a waiting reply calls for REPLCONF GETACK now, at most once per write."""
-        if not self.is_on or not self._waiting or self._getack_offset >= self._written:
+        if (
+            not (self.is_on and self.waiting.connections)
+            or self._is_alone
+            or self._getack_offset >= self._written
+        ):
             return False
         self._getack_offset = self._written
         return True
 
     def advance_alone(self) -> bool:
-        """Counts all writes as acknowledged if this primary needs no replica, and returns whether it did."""
+        """Returns whether this primary needs no replica, and if so acknowledges all that it has stored."""
         if self._is_alone:
             self._follow_core()
         if not self._is_alone or self._replication.awaits_aof():
             return False
-        self.acknowledged = self.confirmed = self._replication.offset
+        self.acknowledged = self.confirmed = max(self.confirmed, self._stored.offset())
         return True
+
+    def disk_advanced(self) -> None:
+        """Sends the replies that have waited for this node's disk last."""
+        self._follow_core()
+        if self._stable_set and not self._replication.awaits_aof():
+            self._update_offsets()
+        elif self.is_on and not self.advance_alone():
+            self.update(self._now_ms)
+        self.waiting.release()
 
     def acked(self, replica: Replica, offset: int) -> bool:
         """Records a replica's ack. Returns whether it was away, so that postponed writes are retried."""
@@ -317,7 +254,8 @@ class WriteAcks:
         progress = self._progress.acked(node_id, offset)
         self._follow_core()
         if holds(self._stable_set, progress) and not self._replication.awaits_aof():
-            self._update_offsets()
+            if self._update_offsets():
+                self.waiting.release()
             return False
         was_away = node_id in self._progress.stalled
         if node_id in self._progress.leaving and not replica.is_leaving:
@@ -326,15 +264,16 @@ class WriteAcks:
         (self.tick if was_away else self.update)(self._now_ms)
         return was_away
 
-    def _update_offsets(self) -> None:
-        """The part of update() that remains while the in-sync set is stable."""
-        safe = self._replication.offset
+    def _update_offsets(self) -> bool:
+        """The part of update() that remains while the in-sync set is stable. Returns whether they grew."""
+        safe = self._stored.offset()
         for each in self._stable_set:
             each.await_next(self._written, self._now_ms)
             safe = min(safe, each.offset)
-        if safe > self.acknowledged:
-            self.acknowledged, self.confirmed = safe, max(self.confirmed, safe)
-            self.release()
+        if safe <= self.acknowledged:
+            return False
+        self.acknowledged, self.confirmed = safe, max(self.confirmed, safe)
+        return True
 
     def _tell_epoch(self) -> None:
         """Puts our claim into the stream, if a replica needs it and it is on disk."""
@@ -400,7 +339,7 @@ class WriteAcks:
             agreeing_ms = core.settings.node_timeout_ms + 4 * core.outbox.disk_allowance_ms
             self._patience_ms += min(max(agreeing_ms, self._timeout_ms), _FOREVER_MS)
         was_on = self.is_on
-        self.is_on = core is not None and core.settings.write_acks != 0
+        self.is_on = self._unsafe.has_acks = core is not None and core.settings.write_acks != 0
         if self.is_on != was_on:
             self._start_over(now_ms)
             if self.is_on and self._server.primary_side.replicas and not self._replication.offset_frozen:
@@ -429,17 +368,17 @@ class WriteAcks:
         is_new = now_ms - since_ms < self._patience_ms
         self._server.awaits_in_sync_replicas = lacks and is_new
         self._server.lacks_in_sync_replicas = lacks
-        if self._waiting:
+        if self.waiting.connections:
             if not self.is_on:  # No ack is counted any more, so these replies would time out.
                 self.acknowledged = self.confirmed = self._replication.offset
-            self.release()
+            self.waiting.release()
 
     def _expire_replies_of_lost_slots(self, now_ms: int) -> None:
         """The replies from the time when this node owned slots must not pass as those of an empty node."""
         self._follow_core()
         is_due = now_ms - self._owned_ms > self._timeout_ms and not self._was_without_slots()
         if is_due and not (self._can_be_failed_over or self._script_had_slots):
-            self.release(max(self._owned_ms, self._timeouts_from_ms) + self._patience_ms)
+            self.waiting.release(max(self._owned_ms, self._timeouts_from_ms) + self._patience_ms)
 
     def _ask_joining_replicas(self) -> None:
         """No reply of a primary that is alone asks for acks, which show whether a replica has come close."""
@@ -451,14 +390,15 @@ class WriteAcks:
 
     def role_changed(self, now_ms: int) -> None:
         """Resets the state after a promotion or demotion. Replies that still wait become errors."""
-        self.abort()
+        self.waiting.abort()
         self._start_over(now_ms)
         self._timeouts_from_ms = min(self._core.predecessor_lease_ends_ms(), _FOREVER_MS) if self._core else 0
         self._must_report_writable = self.is_on and self._core is not None and bool(self._core.me.owned)
         self.tick(now_ms)
 
     def _start_over(self, now_ms: int) -> None:
-        self._progress, self._unconfirmed = ReplicaProgress(), None
+        self._progress, self._held_read = ReplicaProgress(), (0, 0)
+        self._unsafe.add_all()
         self._stable_set, self._is_alone = [], False
         self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
@@ -487,6 +427,7 @@ class WriteAcks:
         if agreed is not None:
             others = members.union(proposed, joining) - {core.me.node_id}
             safe = min((self._progress.of(each).offset for each in others), default=self._replication.offset)
+            safe = min(safe, self._stored.offset())
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
                 self.acknowledged, self._is_alone = max(self.acknowledged, safe), not others
@@ -497,11 +438,10 @@ class WriteAcks:
                 )
                 if is_settled and not (joining or members & (self._progress.late | self._progress.leaving)):
                     self._stable_set = list(map(self._progress.of, members))
-        self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
         if before != (self.acknowledged, self.confirmed):
-            self.release()
+            self.waiting.release()
 
     def _update_progress(self, members: set[str], now_ms: int) -> set[str]:
         """Finds the late and the stalled replicas. Returns those for which writes wait so that they can join
@@ -528,19 +468,6 @@ class WriteAcks:
         server.cluster_events.add(
             server.clock.refresh() - server.host.clock_offset_ms, core.current_epoch, event
         )
-
-    def _size_bytes(self) -> int:
-        """Returns the memory of the held replies and of the list of unconfirmed keys."""
-        keys_bytes = 0 if self._unconfirmed is None else self._unconfirmed.size_bytes()
-        return keys_bytes + sum([each.held_bytes() for each in self._waiting])
-
-    def _list_unconfirmed_keys(self, members: set[str]) -> None:
-        if self._progress.late.isdisjoint(members) or self.confirmed < self._start_offset:
-            self._unconfirmed = None
-            return
-        if self._unconfirmed is None or self._unconfirmed.confirmed != self.confirmed:
-            self._unconfirmed = UnconfirmedKeys(self._server, self.confirmed)
-        self._unconfirmed.parse_up_to(self._written)  # Now, before the backlog drops these writes.
 
     def _update_slot_ownership(self, now_ms: int) -> None:
         self._follow_core()
@@ -594,13 +521,14 @@ class WriteAcks:
         core = self._core
         assert core is not None
         agreed = self._agreed()
+        if agreed is None and self._stored.offset() < self._start_offset and not self._replication.aof_failed:
+            return  # Our record ends the need for the earlier copies, so our own must be on disk.
         # Until an in-sync set is agreed, all data that this node had when it became primary counts as
         # answered.
         answered = self._written if agreed is None else self.confirmed
         # A replica's periodic ack can cross our PING every time.
         answered = min(answered, self._replication.data_offset)
         slot_state_offset = self._server.slot_state.write_offset
-        is_unchanged = max(self._client_offset, slot_state_offset) == self._start_offset
         read_offset, read_deadline_ms = self._held_read
         chosen = InSyncChoice(
             core=core,
@@ -609,7 +537,6 @@ class WriteAcks:
             agreed=agreed,
             answered=answered,
             left_offset=self._left_offset,
-            inherited_offset=self._start_offset if is_unchanged else None,
             waited_ms=now_ms - self._started_ms,
             timeout_ms=self._timeout_ms,
             has_successors=not self._has_no_successor(),

@@ -6,20 +6,27 @@ has something to do.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 from starling.cluster.core.data.count import Count
+from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.reply_rules import ReplyRules
+from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.persistence.aof import WAITING
 from starling.cluster.node.persistence.parts import Persistence
+from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
 
 class Node(Protocol):
-    """The cluster's parts are built later, because they use the hooks."""
+    """These parts are built later, because they use the hooks."""
 
+    replicas: ReplicaLinks
     cluster: ClusterParts | None
 
 
@@ -27,11 +34,20 @@ class NodeRequestHooks:
     """The `RequestHooks` of runtime/hooks.py."""
 
     def __init__(
-        self, world: World, server: Server, persistence: Persistence, transfers: Transfers, node: Node
+        self,
+        world: World,
+        server: Server,
+        engine: Engine,
+        rules: ReplyRules,
+        write_acks: WriteAcks,
+        persistence: Persistence,
+        transfers: Transfers,
+        node: Node,
     ) -> None:
         self._world, self._server, self._node = world, server, node
         self._aof, self._data_set = persistence.aof, persistence.data_set
-        self._unstored = persistence.aof.unstored
+        self._engine, self._rules, self._write_acks, self._stored = engine, rules, write_acks, server.stored
+        self._aof.store.is_allowed, self._aof.store.when_allowed = self._is_layout_saved, self._when_saved
         self._transfers, self._begun_transfers = transfers, transfers.begun
         core = server.core
         self._inputs = core.inputs if core is not None else Count()
@@ -58,12 +74,13 @@ class NodeRequestHooks:
                 cluster.driver.tick()
 
     def after_requests(self) -> None:
-        """Writes the AOF, saves nodes.conf and sends pending cluster bus messages. Runs after a batch of
-        requests, before their replies are sent.
+        """Flushes the AOF buffer, saves nodes.conf and sends pending cluster bus messages. Runs after a batch
+        of requests, before their replies are sent.
         """
         if self._begun_transfers:
             self._transfers.await_begun()
         self.before_reply()
+        self._rules.end_batch()
         if self._server.tracking.is_used:
             self._server.tracking.flush_invalidations()
         if self._server.pubsub.deferred:
@@ -71,12 +88,40 @@ class NodeRequestHooks:
         self._settle()
 
     def before_reply(self) -> None:
-        """Flushes the AOF buffer, which must happen before a write is acknowledged."""
-        aof_buffer = self._server.aof_buffer
-        if aof_buffer.pending:
-            self._flush_aof()
-        if self._unstored.waiting and (aof_buffer.error or not (aof_buffer.pending or self._awaits_base())):
-            self._unstored.release()
+        """Flushes the AOF buffer, and ends the waits for writes that the disk has stored meanwhile."""
+        if self._server.aof_buffer.pending:
+            if self._server.replication.primary is not None:
+                self._settle()  # Slot claims from the stream are saved before the writes behind them.
+            self._aof.flush()
+        if self._stored.is_full != self._aof.is_full():
+            self._stored.is_full = not self._stored.is_full
+            self._node.replicas.disk_advanced()
+            self._engine.retry_soon()
+        if self._aof.has_news:
+            self._take_news()
+
+    def _take_news(self) -> None:
+        aof = self._aof
+        aof.has_news = False
+        if (
+            self._server.core is not None
+            and aof.always_syncs()
+            and (cluster := self._node.cluster) is not None
+        ):
+            cluster.data_proof.aof_synced()
+        if self._server.aof_buffer.error or self._awaits_base():
+            self._advance(0, 0)
+        elif self._is_layout_saved():
+            self._advance(aof.durable_bytes, aof.durable_offset)
+        else:
+            self._when_saved(partial(self._advance, aof.durable_bytes, aof.durable_offset))
+
+    def _advance(self, end_bytes: int, offset: int) -> None:
+        self._stored.advance(end_bytes, offset)
+        self._node.replicas.disk_advanced()  # First, since a client may read from a replica next.
+        self._write_acks.disk_advanced()
+        if self._write_acks.is_on:
+            self.replica_acked()
 
     def _awaits_base(self) -> bool:
         """Whether this standalone primary was promoted so soon after a full sync that a restart would not
@@ -87,25 +132,18 @@ class NodeRequestHooks:
         replication = self._server.replication
         return replication.primary is None and not replication.is_enabling_aof and self._aof.always_syncs()
 
-    def _flush_aof(self) -> None:
-        server = self._server
-        if server.replication.primary is not None:
-            self._settle()  # Slot claims from the stream are saved before the writes behind them.
-        always_syncs = server.core is not None and self._aof.always_syncs()
-        if always_syncs and (cluster := self._node.cluster) is not None:
-            # These writes block for the disk anyway, and a restart must know whose they are.
-            self._wait_for_data_layout(cluster)
-            self._aof.flush()
-            cluster.data_proof.aof_synced()
-            self._wait_for_data_layout(cluster)
-        else:
-            self._aof.flush()
+    def _is_layout_saved(self) -> bool:
+        """A restart must know whose the writes are, and whether to trust the files."""
+        if self._inputs.value == self._saved_inputs or (cluster := self._node.cluster) is None:
+            return True
+        if cluster.driver.awaits_data_layout:
+            return False
+        self._saved_inputs = -1 if cluster.driver.save_error else self.settled_inputs.value
+        return True
 
-    def _wait_for_data_layout(self, cluster: ClusterParts) -> None:
-        if self._inputs.value != self._saved_inputs:
-            inputs = self.settled_inputs.value
-            cluster.driver.wait_for_data_layout()
-            self._saved_inputs = -1 if cluster.driver.save_error else inputs
+    def _when_saved(self, action: Callable[[], None]) -> None:
+        assert self._node.cluster is not None
+        self._node.cluster.driver.when_saved(action)
 
     def _settle(self) -> None:
         is_due = self.settled_inputs.value != self._inputs.value or bool(self._unsent_publications)

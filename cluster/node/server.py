@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.ports import ClientPorts, PortService, StartError
@@ -107,10 +108,20 @@ class ServerNode:
         self.engine = Engine(server)
         own = Configuration(own_options, acl_text)
         self.file_check = FileCheck(world, server, own, process.sources, self.engine.when_idle)
-        self.write_acks = WriteAcks(server)
+        self.write_acks = WriteAcks(server, self.engine.executor.unsafe)
+        self.reply_rules = ReplyRules(server, self.engine.executor, self.write_acks)
         self.persistence = Persistence(world, self.log, server, self.engine, claims, self)
         self.transfers = Transfers(self)
-        hooks = NodeRequestHooks(world, server, self.persistence, self.transfers, self)
+        hooks = NodeRequestHooks(
+            world,
+            server,
+            self.engine,
+            self.reply_rules,
+            self.write_acks,
+            self.persistence,
+            self.transfers,
+            self,
+        )
         # The methods are bound directly, because an interpreted wrapper would cost more than they do.
         self.before_requests, self.after_requests = hooks.before_requests, hooks.after_requests
         self.before_reply = hooks.before_reply

@@ -165,19 +165,27 @@ class AppendFile(Protocol):
 
     @property
     def is_syncing(self) -> bool:
-        """Whether the fsync of a sync_soon() has yet to return. A busy event loop calls `done` later."""
+        """Whether a background fsync has yet to return. A busy event loop calls `done` later."""
 
     def write(self, data: bytes | bytearray) -> None:
         """Appends data, which survives kill -9 but maybe not a power cut. On OSError, none of it remains."""
-
-    def take_back(self, size_bytes: int) -> None:
-        """Removes this many bytes from the end: now if the disk allows it, or else before the next write."""
 
     def sync(self) -> None:
         """Fsyncs the file, so that its contents survive a power cut. Raises OSError."""
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
         """Fsyncs in the background without a new descriptor, then calls `done` with "" or an error."""
+
+    def store_soon(
+        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+    ) -> None:
+        """Appends data and fsyncs this file and `other`, all in the background. `done` gets the error, after
+        which none of the data remains, and whether the write itself succeeded. Until then, nothing else may
+        be written. Closing the file cancels the call of `done`. Raises OSError if nothing could be started.
+        """
+
+    def await_store(self, timeout_ms: int | None) -> None:
+        """The `Wait` for store_soon()."""
 
     def close(self) -> None:
         """Closes the file without an fsync. A background fsync that is in progress continues."""

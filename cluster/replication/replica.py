@@ -181,6 +181,9 @@ class Caller(Protocol):
     def describe_data(self) -> bytes:
         """Returns a DataReport, from which a restarted primary finds out whose data is newer."""
 
+    def stored_offset(self) -> int:
+        """Returns the offset that an ack may report, which `appendfsync always` limits to the disk's."""
+
     def stream_rewound(self) -> None:
         """Records in the AOF that a partial resync has moved the offset, before the stream continues."""
 
@@ -670,7 +673,7 @@ class PrimaryLink:
         # FACK -1 keeps the ack from counting for cluster-write-acks.
         is_reported = synced >= 0 or (self._replication.awaits_aof() and self._replica_side.node_id)
         # Nor may WAIT count what a failed AOF lacks. A primary never lowers a replica's offset.
-        offset = decimal(0 if self._replication.aof_failed else self._replication.offset)
+        offset = decimal(0 if self._replication.aof_failed else self._caller.stored_offset())
         if is_reported:
             argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]
         else:

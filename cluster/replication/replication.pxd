@@ -20,6 +20,8 @@ cdef class Replication:
     cdef public object data, earlier_ids, _options, _rng, _token
 
     cpdef bint awaits_aof(self) except -1
+    cpdef bint is_applied(self) except -1
+    cpdef long long applied_offset(self) except *
     cpdef bint feeds_anyone(self) except -1
     cpdef feed(self, bytes data, int database=*)
     cpdef feed_verbatim(self, bytes data, bint has_replicas)

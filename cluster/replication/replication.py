@@ -137,6 +137,13 @@ class Replication:
             return False  # As in Redis, writes go on. No files are taken for complete meanwhile.
         return options.fsyncs_always()
 
+    def is_applied(self) -> bool:
+        """A replica's `offset` counts the commands of a socket read before they have run."""
+        return self.primary is None or self.written_offset >= self.data_offset
+
+    def applied_offset(self) -> int:
+        return self.offset if self.is_applied() else self.written_offset
+
     def position(self) -> Position:
         """Returns the replication ID, offset and earlier IDs by which nodes compare their data."""
         if self.pinned is not None:

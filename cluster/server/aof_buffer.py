@@ -15,8 +15,8 @@ class AofBuffer:
     """The bytes waiting to be appended to the AOF, like `aof_buf` in Redis.
 
     `is_open` is true while the AOF is enabled. `error` is the current write error, if any; writes are
-    rejected while it is set. `taken_bytes` is the running total of bytes written to the file, and
-    `synced_bytes` of those fsynced.
+    rejected while it is set. `taken_bytes` is the running total of bytes taken for the file, and
+    `synced_bytes` of those fsynced. The last `storing_bytes` of them are with a thread that writes them.
     """
 
     def __init__(self, clock: Clock, *, has_timestamps: bool) -> None:
@@ -26,7 +26,7 @@ class AofBuffer:
         self.error = ""
         self.pending = bytearray()
         self.taken_bytes = 0
-        self.synced_bytes = 0
+        self.synced_bytes = self.storing_bytes = 0
         self.gaps = 0
         """Counts the faults after which the files may lack writes. Only a rewrite restores those."""
         self._clock = clock
@@ -40,7 +40,7 @@ class AofBuffer:
 
     def memory_bytes(self) -> int:
         """Returns the memory of the pending writes, including the buffer's spare capacity."""
-        return getsizeof(self.pending) if self.pending else 0
+        return self.storing_bytes + (getsizeof(self.pending) if self.pending else 0)
 
     def begin(self) -> None:
         """Makes a new file's first write start with SELECT, and a timestamp if `aof-timestamp-enabled`."""

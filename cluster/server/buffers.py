@@ -40,7 +40,7 @@ class Buffers:
 
     def __init__(self) -> None:
         self.bus_link_bytes: Callable[[], int] = lambda: 0
-        self.write_ack_bytes: Callable[[], int] = lambda: 0
+        self.held_reply_bytes: Callable[[], int] = lambda: 0
         self.tunnel_bytes: Callable[[], int] = lambda: 0
         self.clients: dict[int, ClientBuffers] = {}
         """By client ID. Only clients with large buffers are listed, so that idle ones cost no time."""

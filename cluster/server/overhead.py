@@ -36,7 +36,7 @@ class Overhead:
         self.cluster_links = SESSION_BYTES * server.host.bus_link_count() + server.bus_bytes()
         self.scripts = server.scripting.scripts.text_bytes
         self.tracking = server.tracking.size_bytes()
-        self.write_acks = server.buffers.write_ack_bytes()
+        self.write_acks = server.buffers.held_reply_bytes()
         self.total = self.tables + self.functions + self.backlog + self.replicas + self.clients
         self.total += self.append_only + self.cluster_links + self.scripts + self.tracking + self.write_acks
 

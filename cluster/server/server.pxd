@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.memory_accounting cimport MemoryAccounting
 from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.server.scripting cimport Scripting
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.acl.user cimport User
@@ -22,6 +23,7 @@ cdef class Server:
     cdef public Clock clock
     cdef public Replication replication
     cdef public AofBuffer aof_buffer
+    cdef readonly StoredWrites stored
     cdef public Watches watches
     cdef public Waiters waiters
     cdef public KeyspaceEvents events

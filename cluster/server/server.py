@@ -32,6 +32,7 @@ from starling.cluster.server.sentinel.events import SentinelEvents
 from starling.cluster.server.shared.interface import Sharing
 from starling.cluster.server.slot_stats import SlotStats
 from starling.cluster.server.statistics import Statistics
+from starling.cluster.server.stored_writes import StoredWrites
 from starling.cluster.server.ttl_samples import TtlSamples
 from starling.cluster.session.acl.denials import AclLog
 from starling.cluster.session.acl.user import User
@@ -226,6 +227,7 @@ class Server:
         "slow_threshold_usec",
         "started_ms",
         "statistics",
+        "stored",
         "tls_reload_error",
         "tracked_keys_max",
         "tracking",
@@ -266,6 +268,7 @@ class Server:
         self.sessions: dict[int, Session] = {}
         self.dirty = 0
         self.aof_buffer = AofBuffer(clock, has_timestamps=options.aof_timestamp_enabled)
+        self.stored = StoredWrites(options, self.aof_buffer, replication)
         self.slot_state = ReplicatedSlotState(core, replication, self.aof_buffer)
         self.slot_stats = SlotStats()
         self.command_entries: dict[object, dict[object, Reply]] = {}
@@ -588,7 +591,7 @@ class Server:
         """
         buffers = self.buffers
         requests, output = buffers.client_bytes()
-        queued = self.bus_bytes() + buffers.write_ack_bytes() + buffers.tunnel_bytes()
+        queued = self.bus_bytes() + buffers.held_reply_bytes() + buffers.tunnel_bytes()
         queued += min(output + self.tracking.size_bytes(), allowance_bytes(self.options.maxmemory))
         queued = with_slack(queued, self.options.maxmemory) + requests
         queued += with_slack(self.queries.memory.size_bytes, self.options.maxmemory)
@@ -610,7 +613,7 @@ class Server:
             + sum([each() for each in self.primary_side.migration_buffers])
             + self.bus_bytes()
             + self.queries.memory.size_bytes
-            + self.buffers.write_ack_bytes()
+            + self.buffers.held_reply_bytes()
         )
         for session in self.sessions.values():
             if session.kind is not Kind.REPLICA:

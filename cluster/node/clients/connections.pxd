@@ -1,9 +1,8 @@
 cimport cython
 
-from starling.cluster.engine.ack_requirement cimport AckRequirement
 from starling.cluster.engine.engine cimport Engine
-from starling.cluster.engine.unstored_writes cimport UnstoredWrites
-from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
+from starling.cluster.engine.requirement cimport Requirement
+from starling.cluster.engine.waiting_replies cimport WaitingConnection
 from starling.cluster.node.clients.account cimport MemoryAccount
 from starling.cluster.node.clients.addresses cimport format_address
 from starling.cluster.node.clients.output_limit cimport OutputLimit, counted_reply_bytes
@@ -13,7 +12,6 @@ from starling.cluster.node.clients.requests cimport RequestQueue
 from starling.cluster.node.clients.router cimport RequestRouter
 from starling.cluster.node.clients.stalls cimport StallCheck
 from starling.cluster.node.runtime.link_output cimport LinkOutput, output_of
-from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.context cimport Context
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
@@ -69,7 +67,7 @@ cdef class ClientConnection(WaitingConnection):
     @cython.locals(clock=Clock, began_ns=cython.longlong, context=Context)
     @cython.final
     cdef inline _serve_requests(self)
-    @cython.locals(aof_buffer=AofBuffer, aof_bytes=cython.longlong)
+    @cython.locals(began_count=cython.longlong)
     @cython.final
     cdef inline _serve_until(self, long long ends_ns)
     cdef _reject_input(self, object error)
@@ -81,16 +79,16 @@ cdef class ClientConnection(WaitingConnection):
     cdef _check_cancel(self)
     @cython.locals(context=Context)
     cpdef finish(self, object reply)
-    @cython.locals(began_offset=cython.longlong, need=AckRequirement, size=Py_ssize_t, total=Py_ssize_t,
-                   unstored=UnstoredWrites, dependence=cython.int)
+    @cython.locals(began_offset=cython.longlong, need=Requirement, size=Py_ssize_t, total=Py_ssize_t,
+                   now_ms=cython.longlong)
     @cython.final
-    cdef inline _add_reply(self, object reply, list argv, long long began_aof_bytes)
+    cdef inline _add_reply(self, object reply, list argv, long long began_count)
     cdef _check_reply(self, Py_ssize_t total_bytes, Py_ssize_t size_bytes)
+    @cython.locals(need=Requirement)
     cpdef deliver(self, object value)
     cpdef write(self, object data)
-    @cython.locals(acks=WriteAcks, now_ms=cython.longlong, was_full=cython.bint)
+    @cython.locals(was_full=cython.bint)
     cpdef release(self, long long overdue_ms=*)
-    cpdef aof_flushed(self)
     @cython.locals(replies=ReplyQueue)
     @cython.final
     cdef inline _send_late(self)

@@ -9,9 +9,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Protocol, cast
 
+from starling.cluster.engine.requirement import Requirement
 from starling.cluster.engine.routed import CANCEL, CONTROL
 from starling.cluster.engine.sentinel_checks import SUBSCRIPTIONS_MAX
-from starling.cluster.engine.write_acks import WaitingConnection
+from starling.cluster.engine.waiting_replies import WaitingConnection
 from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.clients.output_limit import (
@@ -39,7 +40,7 @@ from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.large_bulks import is_large
 from starling.protocol.resp.primitives import trimmed
 from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded
-from starling.protocol.resp.types import LATER, NO_REPLY, ErrorReply, Reply
+from starling.protocol.resp.types import LATER, NO_REPLY, ErrorReply, Push, Reply
 
 HELD_BYTES_PAUSE: Final = 8 << 20
 """No request runs while this many bytes of replies wait for replica acks or an fsync."""
@@ -238,7 +239,7 @@ class ClientConnection(WaitingConnection):
     def _drop_pending(self) -> None:
         self._apply(_STOP)
         self._replies.drop_pending()
-        self._clients.write_acks.forget(self)
+        self._clients.waiting.forget(self)
         if self._router is not None:
             self._router.close()
 
@@ -291,7 +292,7 @@ class ClientConnection(WaitingConnection):
         self._is_running, self._is_yielding = True, False
         if self._router is not None:
             self._router.begin(self.account.unsent_bytes() > BACKED_UP_BYTES)
-            self._replies.advance(0, 0, 0, 0)  # Its replies wait for acks on their own nodes.
+            self._replies.advance(self._clients.rules, 0)  # Its replies wait for acks on their own nodes.
         if not self._requests.is_drained and self._may_serve():
             self._serve_requests()
             if not self._clients.is_in_batch:
@@ -342,7 +343,6 @@ class ClientConnection(WaitingConnection):
         self._apply(_STOP)
 
     def _serve_until(self, ends_ns: int) -> None:
-        aof_buffer = self._clients.server.aof_buffer
         while self._may_serve():
             argv = self._requests.next()
             if argv is None:
@@ -360,10 +360,10 @@ class ClientConnection(WaitingConnection):
                     self._requests.put_back(argv)
                     return
             self._began_offset = self.session.write_offset
-            aof_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
+            began_count = self._clients.engine.executor.unsafe.count
             reply = self._clients.engine.serve(self.session, argv)
             if reply is not _LATER:
-                self._add_reply(reply, argv, aof_bytes)
+                self._add_reply(reply, argv, began_count)
             elif self._began_offset >= 0:
                 self._begin_wait()
                 return
@@ -449,7 +449,7 @@ class ClientConnection(WaitingConnection):
 
     # Replies
 
-    def _add_reply(self, reply: Reply, argv: list[bytes], began_aof_bytes: int) -> None:
+    def _add_reply(self, reply: Reply, argv: list[bytes], began_count: int) -> None:
         clients, session, replies = self._clients, self.session, self._replies
         began_offset, self._began_offset = self._began_offset, -1
         if self._is_limited:
@@ -459,25 +459,25 @@ class ClientConnection(WaitingConnection):
         if reply is _NO_REPLY:
             return
         need = None
-        if clients.write_acks.is_on and self._router is None:
-            need = clients.write_acks.requirement_for(session, argv, reply, began_offset, clients.now_ms())
+        if (clients.write_acks.is_on or clients.server.aof_buffer.is_open) and self._router is None:
+            now_ms = clients.now_ms() if clients.write_acks.is_on else 0
+            need = clients.rules.requirement_for(session, argv, reply, began_offset, began_count, now_ms)
+            if need is not None and clients.server.replication.aof_failed:
+                need, reply = self._after_disk_error(need, reply)
             if need is not None:
-                clients.write_acks.wait(self)
-        unstored, dependence = clients.unstored, 0
-        if (clients.server.aof_buffer.pending or unstored.error) and self._router is None:
-            dependence = unstored.dependence(session, argv, reply, began_aof_bytes)
-            if dependence and unstored.error:
-                reply, need, dependence = unstored.refusal(dependence), None, 0
-            elif dependence and not replies.awaits_aof():
-                unstored.wait(self)
-        size = replies.add(reply, session.protocol, need, dependence)
-        if dependence and is_large(replies.held_bytes):
-            clients.write_acks.wait(self)  # It keeps held replies from causing eviction.
+                clients.waiting.add(self)
+        size = replies.add(reply, session.protocol, need)
         if clients.server.slot_stats.is_enabled:
             clients.server.slot_stats.add(session.slot, 0, 0, size)
         total = size if replies.pending else replies.ready.size_bytes() - self.account.delayed_bytes
         if total >= clients.reply_bytes_max or (self._is_limited and total > UNCOUNTED_BYTES):
             self._check_reply(total, size)
+
+    def _after_disk_error(self, need: Requirement, reply: Reply) -> tuple[Requirement | None, Reply]:
+        """No fsync is coming that would end the reply's wait."""
+        if (error := self._clients.rules.outcome(need, 0)) is None:
+            return need, reply
+        return None, ErrorReply(error[1:-2]) if error else reply
 
     def _check_reply(self, total_bytes: int, size_bytes: int) -> None:
         is_counted = counts_in_full(self.session.last_command, self._replies.last_type)
@@ -485,8 +485,11 @@ class ClientConnection(WaitingConnection):
 
     def deliver(self, value: Reply) -> None:
         """Sends a push message, or one of several replies to a request."""
-        self._replies.add(value, self.session.protocol, None)
-        if self._router is not None and self._replies.held_bytes:
+        need = self._clients.rules.for_message() if self._router is None and type(value) is Push else None
+        if need is not None:
+            self._clients.waiting.add(self)
+        self._replies.add(value, self.session.protocol, need)
+        if self._replies.held_bytes and (self._router is not None or type(value) is Push):
             self.check_output(self._replies.held_bytes)
         self.send()
 
@@ -499,29 +502,22 @@ class ClientConnection(WaitingConnection):
             self._write(data, len(data))
 
     def release(self, overdue_ms: int = 0) -> None:
-        acks, replies = self._clients.write_acks, self._replies
-        now_ms = overdue_ms or self._clients.stalls.timeout_clock_ms()
+        clients, replies = self._clients, self._replies
         was_full = replies.held_bytes >= HELD_BYTES_PAUSE
-        replies.advance(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), now_ms)
+        if overdue_ms:
+            replies.time_out(clients.rules, overdue_ms)
+        replies.advance(clients.rules, clients.stalls.timeout_clock_ms())
         if not replies.pending:
-            acks.forget(self)
-        elif overdue_ms:
-            replies.time_out_acks(overdue_ms)
-        self._send_late()
+            clients.waiting.forget(self)
+        if replies.ready.out is not None or self._state == _CLOSING:
+            self._send_late()
         if was_full:
-            self._clients.continue_soon(self)
-
-    def aof_failed(self) -> None:
-        self._replies.aof_failed(self._clients.unstored.refusal)
-
-    def aof_flushed(self) -> None:
-        self._replies.aof_flushed()
-        self.release()
+            clients.continue_soon(self)
 
     def _send_late(self) -> None:
         # A batch writes the AOF once, before any of its output is sent.
         replies = self._replies
-        if not self._clients.is_in_batch and (replies.ready.out is not None or replies.awaits_aof()):
+        if not self._clients.is_in_batch and (replies.ready.out is not None or replies.pending):
             self._clients.host.before_reply()
         self.send()
 

@@ -1,8 +1,9 @@
 cimport cython
 
 from starling.cluster.engine.engine cimport Engine
-from starling.cluster.engine.unstored_writes cimport UnstoredWrites
-from starling.cluster.engine.write_acks cimport WaitingConnection, WriteAcks
+from starling.cluster.engine.reply_rules cimport ReplyRules
+from starling.cluster.engine.waiting_replies cimport WaitingConnection, WaitingReplies
+from starling.cluster.engine.write_acks cimport WriteAcks
 from starling.cluster.node.clients.account cimport MemoryAccount
 from starling.cluster.node.clients.addresses cimport format_address, is_local
 from starling.cluster.node.clients.memory cimport ClientMemory
@@ -20,7 +21,8 @@ cdef class Clients:
     cdef readonly Server server
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks
-    cdef readonly UnstoredWrites unstored
+    cdef readonly ReplyRules rules
+    cdef readonly WaitingReplies waiting
     cdef readonly Limits limits
     cdef readonly dict connections, ended
     cdef public ClientMemory memory

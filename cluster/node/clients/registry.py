@@ -7,6 +7,7 @@ from functools import partial
 from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.clients.addresses import (
@@ -52,6 +53,7 @@ class ClientHost(RequestHooks, Protocol):
     clock: Clock
     engine: Engine
     write_acks: WriteAcks
+    reply_rules: ReplyRules
     server: Server
 
 
@@ -91,7 +93,7 @@ class Clients:
         self.host = host
         # The compiled build reads these without a lookup by name.
         self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
-        self.unstored = host.engine.executor.unstored
+        self.rules, self.waiting = host.reply_rules, host.write_acks.waiting
         self.now_ms = host.world.now_ms
         self.before_requests, self.after_requests = host.before_requests, host.after_requests
         self.log_throttled = Throttle(host.log, host.world.now_ms)

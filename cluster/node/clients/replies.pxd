@@ -1,6 +1,7 @@
 cimport cython
 
-from starling.cluster.engine.ack_requirement cimport AckRequirement
+from starling.cluster.engine.reply_rules cimport ReplyRules
+from starling.cluster.engine.requirement cimport Requirement
 from starling.cluster.node.clients.router cimport RequestRouter
 from starling.protocol.resp.builder cimport ReplyBuilder
 from starling.protocol.resp.large_bulks cimport References
@@ -13,8 +14,7 @@ cdef Py_ssize_t _CHUNK_OVERHEAD_BYTES
 
 @cython.final
 cdef class Chunk:
-    cdef AckRequirement requirement
-    cdef int dependence
+    cdef Requirement requirement
     cdef Py_ssize_t count
     cdef readonly bytearray out
     cdef readonly References references
@@ -28,7 +28,6 @@ cdef class ReplyQueue:
     cdef readonly Chunk ready
     cdef Chunk _spare
     cdef readonly list pending
-    cdef list _awaiting_aof
     cdef readonly Py_ssize_t held_bytes, held_reference_bytes, batch_bytes
     cdef int last_type
     cdef bint has_large_message
@@ -38,21 +37,16 @@ cdef class ReplyQueue:
         is_ready=cython.bint, chunk=Chunk, out=bytearray, references=References, builder=ReplyBuilder,
         start=Py_ssize_t, before_bytes=Py_ssize_t, reference_bytes=Py_ssize_t, size=Py_ssize_t,
     )
-    cpdef Py_ssize_t add(self, object reply, int protocol, AckRequirement requirement, int dependence=*) except -1
+    cpdef Py_ssize_t add(self, object reply, int protocol, Requirement requirement) except -1
     cdef bint _may_overtake(self, object reply) except -1
     @cython.locals(chunk=Chunk)
-    cdef Chunk _last_chunk(self, AckRequirement requirement, int dependence)
-    cpdef bint awaits_aof(self) except -1
-    @cython.locals(chunk=Chunk)
-    cpdef aof_flushed(self)
-    @cython.locals(chunk=Chunk)
-    cpdef aof_failed(self, object refusal)
+    cdef Chunk _last_chunk(self, Requirement requirement)
     cdef _replace(self, Chunk chunk, bytes error)
-    @cython.locals(count=Py_ssize_t, chunk=Chunk, need=AckRequirement)
-    cpdef advance(self, long long acknowledged, long long confirmed, long long read_lease_ends_ms, long long now_ms)
+    @cython.locals(count=Py_ssize_t, chunk=Chunk, error=bytes)
+    cpdef advance(self, ReplyRules rules, long long now_ms)
     @cython.locals(ready=Chunk)
     cdef _append(self, Chunk chunk)
-    @cython.locals(chunk=Chunk, need=AckRequirement)
-    cpdef time_out_acks(self, long long overdue_ms)
+    @cython.locals(chunk=Chunk, need=Requirement)
+    cpdef time_out(self, ReplyRules rules, long long overdue_ms)
     cdef drop_pending(self)
     cpdef drop_ready(self)

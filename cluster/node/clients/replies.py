@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
-from starling.cluster.engine.ack_requirement import READ_TIMEOUT_ERROR, WRITE_TIMEOUT_ERROR, AckRequirement
+from starling.cluster.engine.reply_rules import ReplyRules
+from starling.cluster.engine.requirement import Requirement
 from starling.cluster.node.clients.router import RequestRouter
 from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
-from starling.protocol.resp.types import ErrorReply, Push, Reply
+from starling.protocol.resp.types import Push, Reply
 from starling.protocol.resp.writer import encode
 from starling.protocol.reused_lists import drop_all, drop_first
 
@@ -22,9 +22,8 @@ class Chunk:
     """Consecutive encoded replies. `references` has their large strings, which `out` leaves out."""
 
     def __init__(self) -> None:
-        self.requirement: AckRequirement | None = None
-        self.dependence = self.count = 0
-        """While the replies wait for the AOF: how they depend on it (unstored_writes.py), and how many."""
+        self.requirement: Requirement | None = None
+        self.count = 0
         self.out: bytearray | None = None
         self.references = References()
 
@@ -33,9 +32,9 @@ class Chunk:
 
 
 class ReplyQueue:
-    """`ready` is the head of the queue. It waits only until the writes that were executed so far are in the
-    AOF and on their way to the replicas. Each entry of `pending` waits for those before it. A chunk may also
-    wait for replica acks or for the outcome of an fsync, and None stands for the reply of another shard.
+    """`ready` is the head of the queue. It waits only for the end of the batch. Each entry of `pending` waits
+    for those before it. A chunk may also wait for the disk and the replicas, and None stands for the reply of
+    another shard.
     """
 
     def __init__(self, router: RequestRouter | None) -> None:
@@ -51,19 +50,16 @@ class ReplyQueue:
         self.last_type = 0
         """The first byte of the last reply."""
         self.has_large_message = False
-        self._awaiting_aof: list[Chunk] = []
 
     def buffer(self) -> bytearray:
         if self.ready.out is None:
             self.ready.out = new_buffer(self.batch_bytes)
         return self.ready.out
 
-    def add(
-        self, reply: Reply, protocol: int, requirement: AckRequirement | None, dependence: int = 0
-    ) -> int:
+    def add(self, reply: Reply, protocol: int, requirement: Requirement | None) -> int:
         """Encodes a reply or a push message, and returns its size."""
-        is_ready = requirement is None and not dependence and (not self.pending or self._may_overtake(reply))
-        chunk = self.ready if is_ready else self._last_chunk(requirement, dependence)
+        is_ready = requirement is None and (not self.pending or self._may_overtake(reply))
+        chunk = self.ready if is_ready else self._last_chunk(requirement)
         out, references = chunk.out, chunk.references
         start, before_bytes = 0 if out is None else len(out), references.size_bytes
         if not start and type(reply) is ReplyBuilder:
@@ -88,54 +84,35 @@ class ReplyQueue:
         router = self._router
         return router is not None and type(reply) is Push and not (self.held_bytes or router.is_in_reply())
 
-    def _last_chunk(self, requirement: AckRequirement | None, dependence: int) -> Chunk:
-        chunk = self.pending[-1] if requirement is None and self.pending else None
-        if chunk is None or chunk.requirement is not None or chunk.dependence != dependence:
+    def _last_chunk(self, requirement: Requirement | None) -> Chunk:
+        chunk = self.pending[-1] if self.pending else None
+        if chunk is None or chunk.requirement is not requirement:
             chunk = Chunk() if self._spare is None else self._spare
-            chunk.requirement, chunk.dependence, chunk.count, self._spare = requirement, dependence, 0, None
+            chunk.requirement, chunk.count, self._spare = requirement, 0, None
             self.pending.append(chunk)
             self.held_bytes += _CHUNK_OVERHEAD_BYTES
-            if dependence:
-                self._awaiting_aof.append(chunk)
         chunk.count += 1
         return chunk
-
-    def awaits_aof(self) -> bool:
-        return bool(self._awaiting_aof)
-
-    def aof_flushed(self) -> None:
-        for chunk in self._awaiting_aof:
-            chunk.dependence = 0
-        drop_all(self._awaiting_aof)
-
-    def aof_failed(self, refusal: Callable[[int], ErrorReply]) -> None:
-        """Replaces each reply that waits for the AOF with an error, which needs no replica acks."""
-        for chunk in self._awaiting_aof:
-            self._replace(chunk, b"-%b\r\n" % refusal(chunk.dependence))
-        self.aof_flushed()
 
     def _replace(self, chunk: Chunk, error: bytes) -> None:
         self.held_bytes += len(error) * chunk.count - chunk.size_bytes()
         self.held_reference_bytes -= chunk.references.size_bytes
         chunk.requirement, chunk.out, chunk.references = None, bytearray(error * chunk.count), References()
 
-    def advance(self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int) -> None:
-        """Moves the replies whose wait is over to `ready`. One that is past its deadline becomes an error."""
+    def advance(self, rules: ReplyRules, now_ms: int) -> None:
+        """Moves the replies whose wait is over to `ready`, or the errors that replace them."""
         count = 0
         for chunk in self.pending:
             if chunk is None:
                 if self._router is None or not self._router.take_reply(self.buffer()):
                     break
             else:
-                need = chunk.requirement
-                if chunk.dependence:
+                error = b"" if chunk.requirement is None else rules.outcome(chunk.requirement, now_ms)
+                if error is None:
                     break
-                if need is None or need.is_met(acknowledged, confirmed, read_lease_ends_ms):
-                    self._append(chunk)
-                elif now_ms >= need.deadline_ms:
-                    self.buffer().extend(WRITE_TIMEOUT_ERROR if need.writes else READ_TIMEOUT_ERROR)
-                else:
-                    break
+                if error:
+                    self._replace(chunk, error)
+                self._append(chunk)
                 self.held_bytes -= _CHUNK_OVERHEAD_BYTES + chunk.size_bytes()
                 self.held_reference_bytes -= chunk.references.size_bytes
                 if not chunk.references.size_bytes:
@@ -152,19 +129,17 @@ class ReplyQueue:
         elif chunk.out:
             ready.out = chunk.out
 
-    def time_out_acks(self, overdue_ms: int) -> None:
-        """Makes errors of the replies with this deadline or less, even behind one that waits for the AOF."""
+    def time_out(self, rules: ReplyRules, overdue_ms: int) -> None:
+        """Makes errors of the unconfirmed replies with this deadline or less, even if they await the disk."""
         for chunk in self.pending:
-            if (
-                chunk is not None
-                and (need := chunk.requirement) is not None
-                and need.deadline_ms <= overdue_ms
-            ):
-                self._replace(chunk, WRITE_TIMEOUT_ERROR if need.writes else READ_TIMEOUT_ERROR)
+            need = None if chunk is None else chunk.requirement
+            if chunk is not None and need is not None and need.deadline_ms <= overdue_ms:
+                error = rules.outcome(need, overdue_ms)
+                if error != b"":
+                    self._replace(chunk, error or need.timeout_error())
 
     def drop_pending(self) -> None:
         drop_all(self.pending)
-        drop_all(self._awaiting_aof)
         self.held_bytes = self.held_reference_bytes = 0
 
     def drop_ready(self) -> None:

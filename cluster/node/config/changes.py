@@ -107,7 +107,7 @@ class ConfigChanges:
             else:
                 host.persistence.aof_rewriter.switch_off()
         elif name == "appendfsync":
-            host.persistence.aof.publish_error()
+            host.persistence.aof.policy_changed()
         elif name in ("save", "stop-writes-on-bgsave-error"):
             host.persistence.rdb.update_write_refusal()
         elif name == "dir":

@@ -153,9 +153,14 @@ class CoreDriver:
         self.settle()
         self._files.wait(timeout_ms)
 
+    @property
+    def awaits_data_layout(self) -> bool:
+        """Whether this node's own role, slots or proof are still being saved. Votes do not matter here."""
+        return not (self._files.is_data_layout_saved or self._files.error)
+
     def wait_for_data_layout(self) -> None:
-        """Blocks until this node's own role, slots and proof are durable. Votes do not matter here."""
-        if not (self._files.is_data_layout_saved or self._files.error):
+        """Blocks the event loop meanwhile."""
+        if self.awaits_data_layout:
             self._files.writer.wait()
 
     def _saved(self, report: ConfigSaved | ConfigSaveFailed | SharedSaved) -> None:

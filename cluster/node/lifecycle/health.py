@@ -14,7 +14,9 @@ from starling.protocol.data_state import DataState
 from starling.protocol.gossip.health import NodeHealth
 
 FSYNC_STALL_MIN_MS = 5000
-"""A working disk can take seconds for an fsync, however short the node timeout is."""
+"""A working disk can take seconds for an fsync, however short the node timeout is. That is allowed unless
+replies wait for it.
+"""
 CHILD_STALL_MIN_MS = 60_000
 """A child reports no progress during its final fsync, which may have to write gigabytes."""
 STALL_CHECKS = 3
@@ -85,7 +87,8 @@ class HealthCheck:
     def _stall(self) -> str:
         """Describes the work that has waited too long for the disk, or returns ""."""
         files, timeout_ms = self.persistence, self.server.options.cluster_node_timeout
-        if files.aof.syncs_pending and files.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
+        stall_ms = timeout_ms if self.server.stored.is_behind() else max(FSYNC_STALL_MIN_MS, timeout_ms)
+        if files.aof.syncs_pending and files.aof.sync_pending_ms > stall_ms:
             return "an fsync of the AOF does not return"
         # Elections and slot moves wait for a primary's durable changes.
         pending_ms = self.driver.save_pending_ms if self.driver is not None else 0

@@ -39,7 +39,7 @@ def deliver(clients: Clients, port: StandalonePort | None, wait_ms: int, done: C
     world, now_ms = clients.host.world, clients.host.world.now_ms()
     clients.is_stopping = True
     clients.host.before_reply()
-    clients.write_acks.abort()
+    clients.waiting.abort()
     deadlines_ms: dict[Draining, int] = dict.fromkeys(port.stop() if port else (), now_ms + wait_ms)
     for connection in clients:
         connection.lingers = True

@@ -6,12 +6,16 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable
+from typing import cast
 
 from starling.cluster.node.os.append_write import write_buffer
 from starling.cluster.node.os.files import OsFiles, folder_of
+from starling.cluster.node.os.store_thread import StoreThread, StoreThreads
 from starling.cluster.node.runtime.errors import error_text
+from starling.cluster.node.world import AppendFile
 
 InBackground = Callable[[Callable[[], None], Callable[[Exception | None], None]], object]
+_NO_DATA = bytearray()
 
 
 class OsAppendFile:
@@ -21,10 +25,21 @@ class OsAppendFile:
     unwritten from damage to durable data.
     """
 
-    def __init__(self, files: OsFiles, in_background: InBackground, name: str, *, durable: bool) -> None:
+    def __init__(
+        self,
+        files: OsFiles,
+        in_background: InBackground,
+        threads: StoreThreads | None,
+        name: str,
+        *,
+        durable: bool,
+    ) -> None:
         """Opens the file, creating it if needed. Raises OSError."""
         self._calls = calls = files.calls
-        self._in_background = in_background
+        self._in_background, self._threads = in_background, threads
+        self._thread: StoreThread | None = None
+        self._other: OsAppendFile | None = None
+        self._stored: Callable[[Exception | None, bool], None] | None = None
         self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_direct = calls.write is os.write and calls.is_main_thread()
         self._is_torn = False
@@ -64,7 +79,8 @@ class OsAppendFile:
                 self._truncate()
             raise
 
-    def take_back(self, size_bytes: int) -> None:
+    def _take_back(self, size_bytes: int) -> None:
+        """A restart could otherwise read unsynced bytes from the page cache, and append behind a hole."""
         self.size_bytes -= size_bytes
         self._is_torn = True
         with contextlib.suppress(OSError):
@@ -81,7 +97,42 @@ class OsAppendFile:
 
     @property
     def is_syncing(self) -> bool:
-        return self._syncs > 0
+        return self._syncs > 0 if self._thread is None else not self._thread.has_ended(0)
+
+    def store_soon(
+        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+    ) -> None:
+        assert self._threads is not None
+        if self._is_torn:
+            self._truncate()
+        thread, self._other = self._threads.idle(), cast("OsAppendFile | None", other)
+        job = thread.job
+        job.descriptor, job.data, job.size_bytes = self._descriptor, data, self.size_bytes + len(data)
+        job.other_descriptor = -1
+        if self._other is not None:
+            job.other_descriptor, job.other_size_bytes = self._other._descriptor, self._other.size_bytes
+        thread.start(self._store_ended)
+        self._thread, self._stored, self.size_bytes = thread, done, job.size_bytes
+        self._begin_sync()
+        if self._other is not None:
+            self._other._begin_sync()
+
+    def _store_ended(self) -> None:
+        assert self._thread is not None
+        job, other, done = self._thread.job, self._other, self._stored
+        self._thread = self._other = self._stored = None
+        number, size_bytes, job.data = job.error_number, len(job.data), _NO_DATA
+        if number:
+            self._take_back(size_bytes)
+        self._end_sync()
+        if other is not None:
+            other._end_sync()
+        if done is not None and not self._is_closed:
+            done(OSError(number, os.strerror(number)) if number else None, job.is_written)
+
+    def await_store(self, timeout_ms: int | None) -> None:
+        if self._thread is not None:
+            self._thread.wait(timeout_ms)
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
         def work() -> None:
@@ -90,9 +141,12 @@ class OsAppendFile:
             finally:
                 self._end_sync()
 
+        self._begin_sync()
+        self._in_background(work, lambda error: done(error_text(error) if error else ""))
+
+    def _begin_sync(self) -> None:
         with self._lock:
             self._syncs += 1
-        self._in_background(work, lambda error: done(error_text(error) if error else ""))
 
     def _end_sync(self) -> None:
         with self._lock:

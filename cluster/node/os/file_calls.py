@@ -83,6 +83,15 @@ class FileCalls(Protocol):
         """Runs `work` on a thread, whose relative names are not affected by a later chdir()."""
 
 
+def set_synced_size(descriptor: int, size_bytes: int) -> None:
+    if hasattr(os, "setxattr"):
+        try:  # noqa: SIM105 - `appendfsync always` calls this for every batch
+            # With a fixed width, an update needs no further space on a full disk.
+            os.setxattr(descriptor, _SYNCED_SIZE, b"%016d" % size_bytes)
+        except OSError:
+            pass
+
+
 class _ThreadState(threading.local):
     folder = ""
     """The working directory at the thread's start, or "" on the main thread."""
@@ -184,12 +193,7 @@ class OsFileCalls:
         return os.listdir(self._path("."))
 
     def set_synced_size(self, descriptor: int, size_bytes: int) -> None:
-        if hasattr(os, "setxattr"):
-            try:  # noqa: SIM105 - `appendfsync always` calls this for every batch
-                # With a fixed width, an update needs no further space on a full disk.
-                os.setxattr(descriptor, _SYNCED_SIZE, b"%016d" % size_bytes)
-            except OSError:
-                pass
+        set_synced_size(descriptor, size_bytes)
 
     def synced_size(self, name: str) -> int | None:
         if hasattr(os, "getxattr"):

@@ -43,6 +43,7 @@ from starling.cluster.node.os.sockets import (
     stream_socket,
     unix_socket,
 )
+from starling.cluster.node.os.store_thread import StoreThreads
 from starling.cluster.node.os.system import INHERITS_SOCKET_OPTIONS, raise_descriptor_limit
 from starling.cluster.node.os.timers import Timers
 from starling.cluster.node.os.tls import reason_of
@@ -112,6 +113,7 @@ class OsWorld:
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls = TlsStore()
         self._poller = self.loop.poller
+        self._store_threads = StoreThreads(self._poller)
         timers = Timers(self.loop.timers, self.unix_ms(), self._exit_without_timer)
         # These are bound directly, so that the compiled build runs no interpreted code for them.
         self.now_ms, self.call_at, self.call_soon = timers.now_ms, timers.call_at, timers.call_soon
@@ -189,6 +191,7 @@ class OsWorld:
         for listener in self._listeners:
             listener.close()
         self._poller.close()
+        self._store_threads.close()
         self._resident.close()
         self.loop.run_until_complete(asyncio.sleep(0))
         self.loop.close()
@@ -439,7 +442,7 @@ class OsWorld:
         return child
 
     def open_append(self, name: str, *, durable: bool = True) -> OsAppendFile:
-        return OsAppendFile(self.files, self.in_background, name, durable=durable)
+        return OsAppendFile(self.files, self.in_background, self._store_threads, name, durable=durable)
 
     def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
         ended = threading.Event()

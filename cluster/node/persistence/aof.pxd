@@ -2,10 +2,13 @@ cimport cython
 
 from starling.cluster.node.os.append cimport OsAppendFile
 from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
+from starling.cluster.node.persistence.aof_store cimport AofStore, Extent
 from starling.cluster.node.persistence.saved_writes cimport SavedWrites
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
+from starling.cluster.server.stored_writes cimport StoredWrites
+from starling.cluster.store.clock cimport Clock
 from starling.protocol.aof_primitives cimport clear
 from starling.protocol.resp.primitives cimport new_buffer
 
@@ -15,10 +18,15 @@ cdef Py_ssize_t _REUSED_BYTES_MAX, _LATENCY_NS_MIN
 @cython.final
 cdef class AofWriter:
     cdef readonly PositionAnnotations annotations
+    cdef readonly AofStore store
+    cdef public bint has_news
+    cdef readonly long long durable_bytes, durable_offset
+    cdef bint _covers_older, _is_sync_wanted, _is_blocking
+    cdef StoredWrites _stored
     cdef Server _server
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef object _options, _faults, _next, _postponed_since_ms, _world
+    cdef object _options, _faults, _next, _postponed_since_ms, _world, _host
     cdef OsAppendFile _file  # The simulator's files extend this class.
     cdef dict _settings
     cdef tuple _rewound
@@ -30,17 +38,24 @@ cdef class AofWriter:
     cdef readonly SavedWrites saved_writes
     cdef dict __dict__
 
-    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, size=Py_ssize_t,
-                   syncs=cython.bint)
     cpdef flush(self, bint force=*)
-    cpdef long long synced_position_offset(self) noexcept
+    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, syncs=cython.bint)
+    cdef _write(self, bint force)
+    @cython.locals(aof_buffer=AofBuffer)
+    cdef _end_batch(self)
+    @cython.locals(aof_buffer=AofBuffer, size=Py_ssize_t)
+    cdef _written_unsynced(self)
+    cdef _written(self, long long end_bytes, long long offset, long long size_bytes)
+    cpdef _store_ended(self, object error, bint is_written)
+    @cython.locals(done=Extent, clock=Clock, spent_ns=cython.longlong)
+    cdef _batch_stored(self)
+    cpdef bint is_full(self) except -1
+    @cython.locals(done=Extent, is_current=cython.bint)
+    cpdef long long synced_position_offset(self) except *
     @cython.locals(policy=str)
     cpdef bint always_syncs(self) except -1
-    cdef inline int _sync_if_always(self) except -1
     cdef bint _skips_fsync(self) except -1
     cdef list _files_to_sync(self)
-    @cython.locals(began_ns=cython.longlong, spent_ns=cython.longlong)
-    cdef bint _sync_now(self, Py_ssize_t batch_bytes) except -1
     cdef _mark_synced(self, long long size_bytes, long long offset)
     cdef _record_slow_write(self, long long spent_ns)
     cdef _clear_write_error(self)

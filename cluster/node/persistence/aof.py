@@ -1,9 +1,9 @@
-"""Appends executed writes to the AOF before their replies are sent.
+"""Appends executed writes to the AOF.
 
 Durability depends on `appendfsync`:
 
-- `always`: the file is fsynced before the replies are sent, once per batch of requests. If that fails, the
-  replies become errors (engine/unstored_writes.py).
+- `always`: a thread writes and fsyncs all that has collected (aof_store.py), and replies wait for that
+  (engine/reply_rules.py).
 - `everysec`: the file is written before the replies are sent, and fsynced once a second on a thread. While an
   fsync is in progress, the write may be postponed for up to 2 seconds.
 - `no`: the file is written, and the operating system decides when to sync it.
@@ -22,14 +22,14 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol
 
-from starling.cluster.engine.unstored_writes import UnstoredWrites
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
+from starling.cluster.node.persistence.aof_store import AofStore
 from starling.cluster.node.persistence.child_progress import ChildTracker
 from starling.cluster.node.persistence.saved_writes import SavedWrites
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -49,6 +49,10 @@ RETRY_MS: Final = 1000
 ERROR_LOG_INTERVAL_MS: Final = 30_000
 UNWRITTEN_BYTES_MAX: Final = 32 << 20
 """How much the buffer may grow after a write has failed. A replica cannot refuse its primary's writes."""
+WAITING_BYTES_MAX: Final = 32 << 20
+"""With this much in the buffer behind a running fsync, the node takes no further write."""
+_BRIEF_WAIT_MS: Final = 500
+"""How long a change of settings waits for a running fsync. It may be the remedy for one that hangs."""
 _REUSED_BYTES_MAX = 4096
 _LATENCY_NS_MIN = 1_000_000
 """The lowest threshold of the latency monitor."""
@@ -71,6 +75,8 @@ class AofHost(Protocol):
 
     def update_data_proof(self) -> None: ...
 
+    def after_requests(self) -> None: ...
+
 
 class AofWriter:
     """Writes and fsyncs the current incremental AOF file.
@@ -86,7 +92,6 @@ class AofWriter:
         server: Server,
         folder: AofFolder,
         children: ChildTracker,
-        unstored: UnstoredWrites,
         host: AofHost,
     ) -> None:
         self._world = world
@@ -97,9 +102,15 @@ class AofWriter:
         """Each write reads `appendfsync` here, which is cheaper than an attribute, and never outdated."""
         self._loop = server.statistics.loop
         self._faults = None if server.options.enable_debug_command == "no" else server.faults
-        self._aof_buffer, self.unstored = server.aof_buffer, unstored
+        self._aof_buffer, self._stored = server.aof_buffer, server.stored
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
+        self.store = AofStore(server, self.annotations, self._store_ended)
+        self.has_news = False
+        """Whether those who wait for the disk have something to learn. The request hooks pass it on."""
+        self.durable_bytes = self.durable_offset = 0
+        """How far `always` has got, in the AOF buffer and in the replication stream."""
+        self._covers_older = self._is_sync_wanted = self._is_blocking = False
         self._rewound = (-1, 0)
         """The AOF bytes and the replication offset just after the stream was last rewound."""
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
@@ -132,6 +143,7 @@ class AofWriter:
 
     def stream_rewound(self) -> None:
         self.annotations.rewound()
+        self._stored.forget_offsets()
         self._rewound = (self._aof_buffer.fed_bytes, self._server.replication.offset)
 
     # Switching files
@@ -184,6 +196,11 @@ class AofWriter:
         """
         self.annotations.append_if_id_changed()  # The older files will be deleted with their positions.
         self.flush()
+        if self.store.is_busy and self._aof_buffer.pending:
+            try:
+                self._end_batch()
+            except RESOURCE_ERRORS as error:
+                self._next_error = error_text(error)
         if self._next_error:
             done(self._next_error)
             return
@@ -202,12 +219,13 @@ class AofWriter:
             if self.folder.retained and self._file is not None and self._unsynced_bytes:
                 _sync_soon(self._file, lambda _: None)  # After a power cut, a replica may need its end.
             self._continue_in(adopted.file, adopted.fed_bytes)
-            self.flush(force=bool(self._write_error))
-            self._sync_if_always()
+            self._retry_ms = 0
+            self.flush()
         elif self.state == WAITING:
             self.state, self.drop_reason = ON, ""
             self.publish_error()
             self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
+            self._is_sync_wanted = True
             self.tick()
             self._host.update_data_proof()
             self._server.replication.links.acknowledge_stream()
@@ -226,6 +244,8 @@ class AofWriter:
     def _continue_in(self, file: AppendFile, fed_bytes: int) -> None:
         if self._file is not None:
             self._file.close()
+        self._unsynced_bytes += self.store.is_busy  # The new file has that batch too.
+        self.store.abandon()
         self._file = file
         self._unsynced_bytes += min(file.size_bytes, fed_bytes - self._aof_buffer.taken_bytes)
         self._discard_buffered(fed_bytes)
@@ -235,9 +255,10 @@ class AofWriter:
         at which those writes end, counted from the first byte ever buffered.
         """
         aof_buffer = self._aof_buffer
-        self.unstored.list_keys(fed_bytes)
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
+        if self.state == WAITING and fed_bytes > self.durable_bytes:
+            self.durable_bytes, self.has_news = fed_bytes, True
         if self._write_error and not aof_buffer.pending:
             self._clear_write_error()
 
@@ -277,11 +298,9 @@ class AofWriter:
         """Frees the unwritten writes, and waits for a new base file. The present files are closed, so they
         remain a valid copy of older data.
         """
-        reason, fed_bytes = self._aof_buffer.error, self._aof_buffer.fed_bytes
+        reason = self._aof_buffer.error
         self._log("warning", f"Dropping the AOF buffer: {reason}. The AOF is outdated until it is rewritten.")
-        self.unstored.list_keys(fed_bytes)
         self._close()
-        self._discard_buffered(fed_bytes)  # WAITAOF and slot imports wait for positions in the dropped part.
         self.wait_for_base()
         self.drop_reason = reason
         self.publish_error()
@@ -305,8 +324,17 @@ class AofWriter:
         if self._file is not None:
             if self._options.appendonly:  # Turning the AOF off must work on a disk that takes no write.
                 self.annotations.append()
-            self.flush(force=True)
+            self._flush_within(_BRIEF_WAIT_MS)
         self._close()
+        self._release_all()
+
+    def policy_changed(self) -> None:
+        """Called for CONFIG SET appendfsync. Replies wait only for writes that have run under `always`."""
+        self._flush_within(_BRIEF_WAIT_MS)
+        self._release_all()
+
+    def _release_all(self) -> None:
+        self._stored.advance(self._aof_buffer.fed_bytes, 0)
         self.publish_error()
 
     def _close(self) -> None:
@@ -315,15 +343,17 @@ class AofWriter:
                 self._log("warning", f"Fail to fsync the AOF file: {failure}")
 
         for file in self._files_to_sync():
-            if self._unsynced_bytes:
+            if self._unsynced_bytes and not self.store.is_busy:
                 _sync_soon(file, synced)
             file.close()
         self._file = self._next = None
+        self.store.abandon()
         self.annotations.stop()
         self.backlog.close()
         self._syncing = []
         self.state = OFF
         self._aof_buffer.is_open = False
+        self._aof_buffer.taken_bytes = self._aof_buffer.fed_bytes  # Replies may wait for these positions.
         self._aof_buffer.pending.clear()
         self._server.replication.synced_offset = -1
         self._server.replication.is_enabling_aof = False
@@ -333,29 +363,43 @@ class AofWriter:
     # Writing
 
     def flush(self, force: bool = False) -> None:
-        """Writes the AOF buffer to the file, with `force` even during a background fsync or right after an
-        error.
+        """Passes the AOF buffer to the file. With `force`, it does so even during a background fsync or right
+        after an error, and returns only when the file has it.
         """
+        if force:
+            self._flush_within(None)
+        elif not (self.store.is_busy or (self._syncing and self._aof_buffer.pending and self._is_busy())):
+            self._write(force=False)
+
+    def _flush_within(self, timeout_ms: int | None) -> None:
+        was_blocking, self._is_blocking = self._is_blocking, True
+        try:
+            self.store.wait(timeout_ms)
+            if not self.store.is_busy:
+                self._write(force=True)
+                self.store.wait(timeout_ms)
+        finally:
+            self._is_blocking = was_blocking
+
+    def _write(self, force: bool) -> None:
         file, aof_buffer = self._file, self._aof_buffer
-        if file is None and self.state == WAITING:
-            self._discard_buffered(aof_buffer.fed_bytes)
-        if file is None or not aof_buffer.pending:
+        if file is None:
+            if self.state == WAITING:
+                self._discard_buffered(aof_buffer.fed_bytes)
             return
-        if not self._syncing:
-            self._postponed_since_ms = None
-        elif not force and self._is_busy():
+        syncs = self.always_syncs() and not self._skips_fsync()
+        if not aof_buffer.pending and not (syncs and self._unsynced_bytes and not aof_buffer.error):
             return
+        self._postponed_since_ms = None
         if self._faults is not None and self._faults.aof_flush_delay_us:
             self._world.stall(self._faults.aof_flush_delay_us)
         began_ns = self._server.clock.stopwatch_ns()
         try:
-            self.annotations.end_batch()
-            increment = self._next  # In compiled code, only this reference outlasts drop_increment().
-            if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
-                self._write_next(increment)
+            self._end_batch()
             if aof_buffer.error and not self._may_retry(force=force):
                 return
-            file.write(aof_buffer.pending)
+            if not syncs:
+                file.write(aof_buffer.pending)
         except RESOURCE_ERRORS as error:
             self._write_failed(error)
             return
@@ -364,30 +408,76 @@ class AofWriter:
             self._loop.aof_ns += spent_ns
             if spent_ns >= _LATENCY_NS_MIN:
                 self._record_slow_write(spent_ns)
+        if syncs:
+            other = self._next.file if self._next is not None and self._next.may_be_listed else None
+            self._covers_older = self._unsynced_bytes != 0 or bool(self._syncing) or other is not None
+            self.store.take(file, other)
+        else:
+            self._written_unsynced()
+
+    def _end_batch(self) -> None:
+        """Annotates the buffer, and copies it to the file of a running rewrite. Raises OSError."""
+        aof_buffer = self._aof_buffer
+        if aof_buffer.pending:
+            self.annotations.end_batch()
+        increment = self._next  # In compiled code, only this reference outlasts drop_increment().
+        if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
+            self._write_next(increment)
+
+    def _written_unsynced(self) -> None:
+        aof_buffer = self._aof_buffer
         size = len(aof_buffer.pending)
-        syncs = self.always_syncs() and not self._skips_fsync()
-        if syncs and not self._sync_now(size):
-            return
         if size <= _REUSED_BYTES_MAX:
             clear(aof_buffer.pending)
         else:  # A cleared buffer would keep a mapping of its own, and fault in new pages for each batch.
             aof_buffer.pending = new_buffer(0)
         aof_buffer.taken_bytes += size
-        self._written_bytes, self._written_offset = aof_buffer.taken_bytes, self._server.replication.offset
-        self._unsynced_bytes = 0 if syncs else self._unsynced_bytes + size
-        self.size_bytes += size
+        self._unsynced_bytes += size
+        self._written(aof_buffer.taken_bytes, self._server.replication.applied_offset(), size)
+        if self.always_syncs():
+            self._server.replication.synced_offset = -1
+
+    def _written(self, end_bytes: int, offset: int, size_bytes: int) -> None:
+        self._written_bytes, self._written_offset = end_bytes, offset
+        self.size_bytes += size_bytes
+        if self.always_syncs():
+            self.durable_bytes, self.durable_offset, self.has_news = end_bytes, offset, True
         if self._write_error:
             self._clear_write_error()
-        if syncs:
-            self._mark_synced(self._written_bytes, self._written_offset)
-        elif self.always_syncs():
-            self._server.replication.synced_offset = -1
         if self.saved_writes is not None:
             self.saved_writes.written()
 
+    def _store_ended(self, error: Exception | None, is_written: bool) -> None:
+        self.has_news = True
+        if error is None:
+            self._batch_stored()
+        elif is_written and self._covers_older:
+            self._next_error = error_text(error)
+            self._note_gap(error_text(error))
+        else:
+            self._write_failed(error)
+        if not self._is_blocking:
+            self._host.after_requests()
+
+    def _batch_stored(self) -> None:
+        done, clock = self.store.done, self._server.clock
+        spent_ns = clock.stopwatch_ns() - self.store.began_ns
+        if spent_ns >= _LATENCY_NS_MIN:
+            self._server.record_latency("aof-fsync-always", spent_ns)
+        self._unsynced_bytes, self._synced_ms = int(bool(self._sync_error)), clock.monotonic_ms()
+        self._written(done.end_bytes, done.offset, done.size_bytes)
+        self._mark_synced(done.end_bytes, done.offset)
+        if self._is_sync_wanted and not self._is_blocking:
+            self._is_sync_wanted = False
+            self._server.replication.links.acknowledge_stream()
+            self._host.aof_synced()
+
+    def is_full(self) -> bool:
+        """Whether too many writes wait behind a running fsync."""
+        return self.store.is_busy and len(self._aof_buffer.pending) > WAITING_BYTES_MAX
+
     def _may_retry(self, *, force: bool) -> bool:
         """Each attempt may write most of a large buffer before it fails, so not every batch makes one."""
-        self.unstored.list_keys(self._aof_buffer.fed_bytes)
         is_due = force or not self._write_error or self._world.now_ms() >= self._retry_ms
         return is_due and not self._is_distrusted()
 
@@ -407,13 +497,6 @@ class AofWriter:
     def always_syncs(self) -> bool:
         policy: str = self._settings["appendfsync"]
         return policy[0] == "a"  # Compiled code compares a character without a call.
-
-    def _sync_if_always(self) -> None:
-        if self._file is not None and self._unsynced_bytes and self.is_healthy and self.always_syncs():
-            if self._skips_fsync():
-                self._server.replication.synced_offset = -1
-            elif self._sync_now(0):
-                self._mark_synced(self._written_bytes, self._written_offset)
 
     def _record_slow_write(self, spent_ns: int) -> None:
         """Reports a write to the latency monitor, also under its likely cause."""
@@ -467,13 +550,25 @@ class AofWriter:
         return self.state == ON and self.annotations.is_same_data
 
     def synced_position(self) -> Position:
-        """Returns the last position in the current file if all writes are fsynced, or else an empty one."""
-        return Position() if self.synced_position_offset() < 0 else self.annotations.last
+        """Returns the last fsynced position in the current file, or an empty one if a later write may have
+        been answered.
+        """
+        offset = self.synced_position_offset()
+        return Position() if offset < 0 else replace(self.annotations.last, offset=offset)
 
     def synced_position_offset(self) -> int:
         """Returns the offset of synced_position(), or -1 for an empty one."""
-        is_behind = self._aof_buffer.pending or self._unsynced_bytes or self._syncing
-        return -1 if is_behind else self.annotations.position_offset
+        done = self.store.done
+        if self._unsynced_bytes or self._syncing:
+            return -1
+        if not (self._aof_buffer.pending or self.store.is_busy):
+            return self.annotations.position_offset
+        is_current = (
+            done.end_bytes >= self._stored.end_bytes and done.position_ids == self.annotations.id_changes
+        )
+        return (
+            done.position_offset if is_current and self.always_syncs() and not self._aof_buffer.error else -1
+        )
 
     def _skips_fsync(self) -> bool:
         return (
@@ -484,7 +579,8 @@ class AofWriter:
 
     def _write_failed(self, error: Exception) -> None:
         if self.backlog.free_disk():
-            self.flush(force=True)
+            self._retry_ms = 0
+            self.flush()
             return
         reason = error_text(error)
         self._log_throttled("warning", f"Error writing to the AOF file: {reason}")
@@ -495,34 +591,6 @@ class AofWriter:
         self._retry_ms = self._world.now_ms() + RETRY_MS
         self.base_failed(reason)
         self.publish_error()
-        self.unstored.list_keys(self._aof_buffer.fed_bytes)
-
-    def _sync_now(self, batch_bytes: int) -> bool:
-        """Returns whether the fsync succeeded. The buffer still has the last `batch_bytes` of the file."""
-        began_ns = self._server.clock.stopwatch_ns()
-        try:
-            for file in self._files_to_sync():
-                file.sync()
-        except RESOURCE_ERRORS as error:
-            self._sync_failed(error, batch_bytes)
-            return False
-        spent_ns = self._server.clock.stopwatch_ns() - began_ns
-        self._loop.aof_ns += spent_ns
-        if spent_ns >= _LATENCY_NS_MIN:
-            self._server.record_latency("aof-fsync-always", spent_ns)
-        self._unsynced_bytes = 0
-        self._synced_ms = self._server.clock.monotonic_ms()
-        return True
-
-    def _sync_failed(self, error: Exception, batch_bytes: int) -> None:
-        if self._file is not None and batch_bytes:
-            # A restart could otherwise read the batch from the page cache, and append behind a hole.
-            self._file.take_back(batch_bytes)
-        if self._unsynced_bytes or self._syncing or len(self._files_to_sync()) > 1:
-            self._next_error = error_text(error)
-            self._note_gap(error_text(error))
-        else:
-            self._write_failed(error)
 
     def _note_gap(self, failure: str) -> None:
         """Records a failed fsync of bytes that have left the buffer."""
@@ -531,7 +599,6 @@ class AofWriter:
         self._unsynced_bytes += 1
         self._retry_ms, self._sync_error = self._world.now_ms() + RETRY_MS, failure
         self.publish_error()
-        self.unstored.doubt_all_keys()
 
     def _mark_synced(self, size_bytes: int, offset: int) -> None:
         """Records an fsync up to these AOF bytes and this replication offset, and wakes WAITAOF clients."""
@@ -546,7 +613,10 @@ class AofWriter:
         """Makes the server reject writes for as long as there is an AOF write or fsync error."""
         error = self._aof_buffer.error = self._write_error or self._sync_error or self.drop_reason
         self.lacks_acknowledged &= bool(error)
-        self.unstored.set_error(error if self.always_syncs() else "")
+        self.has_news = True
+        if self._server.replication.aof_failed != (bool(error) and self.always_syncs()):
+            self._server.replication.aof_failed ^= True
+            self._server.refresh()
 
     # Cron
 
@@ -556,9 +626,10 @@ class AofWriter:
         if self._file is not None:
             self.record_ids()
             self.backlog.trim()
-        if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
-            self.flush()
-        self._sync_if_always()  # Bytes may have been written while a child ran, or under another policy.
+        if not self._write_error or now_ms >= self._retry_ms:
+            self.flush()  # `always` also fsyncs what was written while a child ran, or under another policy.
+        if self.store.is_busy:
+            return
         if (
             self._file is not None
             and self._unsynced_bytes
@@ -581,10 +652,11 @@ class AofWriter:
         """Writes the AOF buffer and starts a background fsync, whatever `appendfsync` says. Does nothing
         while an fsync is running, or for a second after an error.
         """
+        self._is_sync_wanted = True
         if self._syncing or (not self.is_healthy and self._world.now_ms() < self._retry_ms):
             return
         self.flush()
-        if self._file is not None and self._unsynced_bytes:
+        if self._file is not None and self._unsynced_bytes and not self.store.is_busy:
             self._start_sync()
 
     def _start_sync(self) -> None:
@@ -634,13 +706,15 @@ class AofWriter:
         """How long the disk has been working on the background fsync, or 0. A busy event loop may learn of
         its end much later.
         """
+        if self.store.is_running():
+            return (self._server.clock.stopwatch_ns() - self.store.began_ns) // 1_000_000
         is_running = any(file.is_syncing for file in self._syncing)
         return self._world.now_ms() - self._synced_ms if is_running else 0
 
     @property
     def syncs_pending(self) -> int:
         """The number of background fsyncs in progress."""
-        return len(self._syncing)
+        return len(self._syncing) + self.store.is_busy
 
 
 def _sync_soon(file: AppendFile, done: Callable[[str], None]) -> None:

@@ -71,7 +71,8 @@ class AofBacklog:
     def segment(self, offset: int) -> Segment | None:
         """Returns the segment with the stream after `offset`, or None if it is not written yet."""
         last = bisect_right(self._offsets, offset)
-        if not 0 < last < len(self._offsets) or self._positions[last] > self._server.aof_buffer.taken_bytes:
+        written_bytes = self._server.aof_buffer.taken_bytes - self._server.aof_buffer.storing_bytes
+        if not 0 < last < len(self._offsets) or self._positions[last] > written_bytes:
             return None
         start, end = self._positions[last - 1 : last + 1]
         file, origin, _ = next(each for each in reversed(self._increments) if each.start_at <= start)

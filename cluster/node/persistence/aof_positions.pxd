@@ -27,7 +27,7 @@ cdef class PositionAnnotations:
     cdef str _position_id, _checkpoint_id
     cdef object _backlog, _ancestors, _link, _stored_count
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset, _checked_at
-    cdef readonly long long position_offset
+    cdef readonly long long position_offset, id_changes
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
     cdef long long _database
     cdef bint _had_field_expiry, _is_in_run, _is_primary
@@ -39,8 +39,6 @@ cdef class PositionAnnotations:
     cdef inline bint _has_position(self) except -1
     @cython.locals(is_whole=cython.bint)
     cdef inline bint _is_exact(self) except -1
-    @cython.locals(replication=Replication)
-    cdef bint _is_applied(self) except -1
     @cython.locals(replication=Replication, offset=cython.longlong)
     cdef _append_position(self)
     cdef inline int _describe_stream(self) except -1

@@ -54,6 +54,8 @@ class PositionAnnotations:
         self._position_id = ""
         self._ancestors: Ancestors = ()
         self.position_offset = self._stream_offset = 0
+        self.id_changes = 0
+        """Grows whenever the ids of `last` may have changed."""
         self._checkpoint_id = ""
         self._had_field_expiry = False
         self._link = FileLink()
@@ -78,6 +80,7 @@ class PositionAnnotations:
     def file_begins(self) -> None:
         """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
         self._position_id = self._checkpoint_id = ""
+        self.id_changes += 1
         self._summed_at = self._checked_at = self._file_at = self._aof_buffer.fed_bytes
 
     def resume(self) -> None:
@@ -137,7 +140,9 @@ class PositionAnnotations:
             self._append_position()
         fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
         if self._is_exact():
-            if self._is_applied() and (fed_bytes != self._batch_at or self._checkpoint_id != replication.id):
+            if self._replication.is_applied() and (
+                fed_bytes != self._batch_at or self._checkpoint_id != replication.id
+            ):
                 self._append_trailer()
         elif replication.unrecorded is not None:
             # During a full sync, the old files remain good for their position.
@@ -185,11 +190,6 @@ class PositionAnnotations:
         is_whole = self._has_position() and self._flaws() == self._repaired_flaws
         return is_whole and not self._divergence.error
 
-    def _is_applied(self) -> bool:
-        """A replica's offset counts the commands of a socket read before they have run."""
-        replication = self._replication
-        return replication.primary is None or replication.written_offset >= replication.data_offset
-
     def _has_same_ids(self) -> bool:
         replication = self._replication
         is_plain = replication.pinned is None and not self._divergence.error
@@ -207,6 +207,7 @@ class PositionAnnotations:
             if (position.id, position.ancestors) != (self._position_id, self._ancestors):
                 self._aof_buffer.pending += position_line(position.encode())
                 self.position_offset = offset
+                self.id_changes += 1
             self._position_id, self._ancestors = position.id, position.ancestors
         if offset != self.position_offset:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
@@ -214,7 +215,7 @@ class PositionAnnotations:
 
     def take_stream(self) -> None:
         """Keeps Pub/Sub messages and PINGs from piling up while there is no write."""
-        if self._is_applied():
+        if self._replication.is_applied():
             self._describe_stream()
             if len(self._delta.text) > _DELTA_BYTES_MAX:
                 self.checkpoint()

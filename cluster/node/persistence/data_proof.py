@@ -118,7 +118,7 @@ class DataProof:
             self._save(self._describe())
 
     def aof_synced(self) -> None:
-        """Like update(), between an AOF write and its acks. Usually only the offset has changed."""
+        """Like update(), between an fsync of the AOF and its acks. Usually only the offset has changed."""
         if self._is_still_growing() and (offset := self._aof.synced_position_offset()) >= 0:
             try:
                 self._acks.advance(offset)

@@ -39,7 +39,7 @@ class Persistence:
         self.claims = claims
         self.loading = Loading(world, log, server)
         children = ChildTracker(world)
-        self.aof = AofWriter(world, log, server, claims.folder, children, engine.executor.unstored, host)
+        self.aof = AofWriter(world, log, server, claims.folder, children, host)
         aux = partial(_rdb_aux, server)
         self.rdb = RdbPersistence(
             world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host, claims

@@ -6,6 +6,7 @@ from starling.cluster.replication.replica cimport AckDue, Apply, PrimaryLink, Wr
 from starling.cluster.replication.replica_side cimport ReplicaSide
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
+from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
 
@@ -24,7 +25,8 @@ cdef class PrimaryConnection:
     cdef object _host, _publications, _rdb, _buffer, _rdb_channel, _reported_request
     cdef object _before_reply, _after_requests
     cdef public bint is_stopped
-    cdef bint _over, _was_up, _was_comparing, _has_caught_up
+    cdef bint _over, _was_up, _was_comparing, _has_caught_up, _owes_ack, _awaits_disk
+    cdef StoredWrites _stored
     cdef dict __dict__
 
     cpdef _take(self, object data)

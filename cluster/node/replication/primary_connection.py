@@ -94,6 +94,9 @@ class PrimaryConnection:
         self._buffer: StreamBuffer | None = None
         """The stream that waits for a full sync's snapshot, or for the end of CLIENT PAUSE."""
         self._was_paused = False
+        self._stored = host.server.stored
+        self._owes_ack = self._awaits_disk = False
+        """Whether to ack again after the next fsync, and whether reading has paused until then."""
         self._receiver: SyncReceiver | None = None
         self.disk_failed = disk_failed
         """Whether a snapshot could not be stored since the last successful full sync from this primary."""
@@ -238,8 +241,20 @@ class PrimaryConnection:
 
     def acknowledge(self) -> None:
         """Sends REPLCONF ACK immediately."""
-        self._machine.acknowledge(self._host.world.now_ms())
+        self._owes_ack = self._stored.is_behind() and not self._replication.aof_failed
+        self._machine.acknowledge(self._clock.monotonic_ms())
         self._run_effects()
+
+    def disk_advanced(self) -> None:
+        if self._owes_ack:
+            self.acknowledge()
+        is_streaming = self._buffer is None and self._receiver is None
+        if self._awaits_disk != self._stored.is_full and self._link is not None and is_streaming:
+            self._awaits_disk = self._stored.is_full
+            (self._link.pause_reading if self._awaits_disk else self._link.resume_reading)()
+
+    def stored_offset(self) -> int:
+        return self._stored.offset()
 
     def member_login(self) -> list[bytes]:
         return self._server.users.member.request
@@ -408,7 +423,9 @@ class PrimaryConnection:
                 self._report_unsaved()
             case AckDue():
                 self._before_reply()
-                self._machine.acknowledge(self._clock.monotonic_ms())
+                self._owes_ack = self._stored.is_behind() and not self._replication.aof_failed
+                if not self._owes_ack:
+                    self._machine.acknowledge(self._clock.monotonic_ms())
             case Write():
                 if (link := self._active_link) is not None:
                     link.write(effect.data)

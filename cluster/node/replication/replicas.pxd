@@ -8,6 +8,7 @@ from starling.cluster.node.replication.channel cimport ReplicaChannel
 from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.primary_side cimport PrimarySide
 from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.values.integers cimport parse_integer
 from starling.protocol.resp.large_bulks cimport is_large
@@ -24,6 +25,8 @@ cdef class ReplicaLinks:
     cdef PositionAnnotations _annotations
     cdef Clients _clients
     cdef WriteAcks _write_acks
+    cdef StoredWrites _stored
+    cdef bint _is_held_back
     cdef dict _channels
     cdef object _host, _call_soon, _replica_acked
     cdef public object _bound_flush
@@ -33,8 +36,10 @@ cdef class ReplicaLinks:
 
     @cython.locals(is_one_behind=cython.bint)
     cdef _feed_all(self, bytes newest)
-    @cython.locals(connection=ClientConnection, backlog=Backlog, offset=cython.longlong, takes_stream=cython.bint)
+    @cython.locals(connection=ClientConnection, backlog=Backlog, offset=cython.longlong, end=cython.longlong, piece=bytes,
+                   takes_stream=cython.bint)
     cdef bint _feed(self, ReplicaChannel channel) except -1
+    cdef long long _stream_end(self, object replica) except *
     cpdef bint _can_apply(self, ReplicaChannel channel, long long offset) except -1
     cpdef _take_ack(self, Session session, list argv)
     cdef object _acknowledged(self, ReplicaChannel channel, bytes value, list argv)

@@ -77,6 +77,8 @@ class ReplicaLinks:
         self._bound_flush = self.flush
         self._piece, self._piece_offset = b"", -1
         """What _feed_all() has last read from the backlog. Replicas that keep up all need the same."""
+        self._stored, self._is_held_back = host.server.stored, False
+        """Whether some replica gets more of the stream when the disk advances."""
         self._kept_alive_ms = 0
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
@@ -303,6 +305,24 @@ class ReplicaLinks:
             self._is_poll_scheduled = True
             self._host.world.call_at(self._host.world.now_ms() + POLL_MS, self._poll)
 
+    def disk_advanced(self) -> None:
+        if self._is_held_back:
+            self._is_held_back = False
+            self._feed_all(b"")
+        if self._primary_connection is not None:
+            self._primary_connection.disk_advanced()
+
+    def _stream_end(self, replica: Replica) -> int:
+        """Returns the offset that follows what a replica may get now.
+
+        If replies wait for its ack, it gets a write at once, so that its fsync overlaps with ours. Any other
+        replica never gets ahead of our disk, and so needs no full sync after we have crashed.
+        """
+        is_awaited = self._write_acks.is_on and replica.node_id and self._replication.primary is None
+        return 1 + (
+            self._replication.offset if is_awaited or self._replication.aof_failed else self._stored.offset()
+        )
+
     def _poll(self) -> None:
         self._is_poll_scheduled = False
         self._feed_all(b"")
@@ -320,10 +340,14 @@ class ReplicaLinks:
             return False
         takes_stream = replica.state == _ONLINE or channel.has_rdb_channel
         if takes_stream and self._can_apply(channel, offset):
+            end = self._stream_end(replica) if self._stored.is_behind() else backlog.next_offset
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
+                if end <= offset < backlog.next_offset:
+                    self._is_held_back = True
+                    return False
                 if offset != self._piece_offset or not self._piece:
                     self._piece, self._piece_offset = backlog.read_block(offset), offset
-                piece = self._piece
+                piece = self._piece[: max(0, end - offset)]
                 offset += len(piece)
                 replica.next_offset = offset
                 channel.stream_bytes += len(piece)

@@ -319,7 +319,7 @@ def test_expiry_that_frees_nothing_does_not_suspend_maxmemory(write: tuple) -> N
 
 def test_the_allocator_overhead_assumed_for_a_long_queue_is_limited() -> None:
     server = limited("noeviction", 1000).server
-    server.buffers.write_ack_bytes = lambda: 1000 << 20
+    server.buffers.held_reply_bytes = lambda: 1000 << 20
     assert server.waiting_bytes() <= 1004 << 20
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.runtime.errors import error_text
+from starling.cluster.node.world import AppendFile, Wait
 from starling.tools.sim.nodes.file_calls import SimFileCalls
 from starling.tools.sim.nodes.scheduler import Scheduler
 
@@ -57,8 +58,42 @@ class SimAppendFile(OsAppendFile):
 
     def __init__(self, scheduler: Scheduler, files: SimFiles, name: str, *, durable: bool) -> None:
         scheduler.errors.check("open_append")
-        super().__init__(files, scheduler.in_background, name, durable=durable)
+        super().__init__(files, scheduler.in_background, None, name, durable=durable)
         self._scheduler, self._files = scheduler, files
+        self._wait_for_store: Wait | None = None
+
+    def store_soon(
+        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+    ) -> None:
+        files, start_bytes = (
+            [self] if other is None else [self, cast("SimAppendFile", other)],
+            self.size_bytes,
+        )
+        is_written = False
+
+        def work() -> None:
+            nonlocal is_written
+            self.write(data)
+            is_written = True
+            for each in files:
+                each.sync()
+
+        def ended(error: Exception | None) -> None:
+            self._wait_for_store = None
+            if error is not None and is_written:
+                self._take_back(self.size_bytes - start_bytes)
+            for each in files:
+                each._end_sync()
+            if not self._is_closed:
+                done(error, is_written)
+
+        for each in files:
+            each._begin_sync()
+        self._wait_for_store = self._scheduler.in_background(work, ended)
+
+    def await_store(self, timeout_ms: int | None) -> None:
+        if self._wait_for_store is not None:
+            self._wait_for_store(timeout_ms)
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
         """Uses events instead of a thread. Most runs end during such an fsync, and a suspended greenlet would

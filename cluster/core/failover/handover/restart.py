@@ -342,6 +342,10 @@ class Restart:
         data = self._data(node_id)
         if self._is_strict() and self._is_abandoned_branch(data, loaded.position):
             return False
+        # Replicas get a write before our disk does. If our files are complete, nobody has seen the rest.
+        is_only_ahead = loaded.state is DataState.PROVEN and data.position.id == loaded.position.id
+        if is_only_ahead and self._is_strict() and self._ineligibility_reason(node_id):
+            return False
         if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
             we_have_all = both_empty or relation(loaded.position, data.position) is Relation.INCLUDES

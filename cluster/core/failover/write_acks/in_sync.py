@@ -18,7 +18,6 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,
     InSync,
@@ -249,24 +248,6 @@ class InSyncSets:
 
     def _has_inherited_fence(self) -> bool:
         return self._voters.hand_over_state and self._records.has_voted_against(self._me)
-
-    def electable_predecessor(self) -> str:
-        """Returns the id of the primary that this node has replaced if it may stay electable while it is
-        away, otherwise "".
-
-        That requires it to have all of our data, which it does if we got the data from it. We must also have
-        been its only in-sync replica. Otherwise a record that named it alone would hide that the other
-        replicas have every acknowledged write too, which we must know after a restart.
-        """
-        record = self._records.about(self._me)
-        if record is None or (record.primary_id, record.members) != (
-            self._local_copy.linked_to,
-            (self._me.node_id,),
-        ):
-            return ""
-        peer = self._members.get(record.primary_id)
-        # A primary whose AOF has failed has sent us writes that a restart would take from it.
-        return record.primary_id if peer is not None and peer.health is not NodeHealth.AOF_FAILED else ""
 
     # After a restart (restart.py)
 

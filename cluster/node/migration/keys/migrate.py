@@ -28,7 +28,7 @@ from typing import Final, Protocol
 import hiredis
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.engine.unstored_writes import WRITE_NOT_STORED
+from starling.cluster.engine.requirement import WRITE_NOT_STORED
 from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication

@@ -18,13 +18,13 @@ def test_a_pipeline_pauses_at_the_memory_of_its_held_replies_and_resumes():
     client.send_all(("SET", "first", 1), *[("GET", "first")] * 20_000, ("SET", "last", 1))
     cluster.simulation.run_for(50)
     assert not server.databases[0].exists(b"last")
-    assert 8 << 20 <= server.buffers.write_ack_bytes() <= server.waiting_bytes()
+    assert 8 << 20 <= server.buffers.held_reply_bytes() <= server.waiting_bytes()
     client.send("PING")
     for link in links:
         link.resume_reading()
     cluster.until(lambda: len(client.replies) == 20_003, 10_000)
     assert set(client.replies) == {b"OK", b"1", b"PONG"}
-    assert server.buffers.write_ack_bytes() == 0
+    assert server.buffers.held_reply_bytes() == 0
 
 
 def test_a_stored_value_counts_while_a_held_reply_refers_to_it():
@@ -36,7 +36,7 @@ def test_a_stored_value_counts_while_a_held_reply_refers_to_it():
     client.send_all(("SET", "large", bytes(2 << 20)), ("GET", "large"))
     cluster.until(lambda: server.databases[0].exists(b"large"), 1000)
     cluster.simulation.run_for(50)
-    assert 0 < server.buffers.write_ack_bytes() < 10_000
+    assert 0 < server.buffers.held_reply_bytes() < 10_000
 
 
 @pytest.mark.parametrize(("is_hung", "evicted"), [(True, 3), (False, 0)])

@@ -1,0 +1,45 @@
+cimport cython
+
+from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
+from starling.cluster.engine.executor cimport Executor
+from starling.cluster.engine.requirement cimport Requirement
+from starling.cluster.engine.unsafe_writes cimport Mark, UnsafeWrites
+from starling.cluster.engine.waiting_replies cimport WaitingReplies
+from starling.cluster.engine.write_acks cimport WriteAcks
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.server cimport Server
+from starling.cluster.server.stored_writes cimport StoredWrites
+from starling.cluster.session.session cimport Session
+
+cdef object _NORMAL, _PUBSUB, _QUEUED
+cdef long long _NEVER
+
+
+@cython.final
+cdef class ReplyRules:
+    cdef readonly WaitingReplies waiting
+    cdef Server _server
+    cdef Executor _executor
+    cdef WriteAcks _acks
+    cdef CommandTable _table
+    cdef UnsafeWrites _unsafe
+    cdef StoredWrites _stored
+    cdef AofBuffer _aof_buffer
+    cdef Replication _replication
+    cdef Requirement _writes, _messages
+
+    @cython.locals(is_behind=cython.bint)
+    cdef long long _fed_bytes(self) except -1
+    @cython.locals(acks=WriteAcks, aof_bytes=cython.longlong, has_acks=cython.bint, is_done=cython.bint,
+                   entry=CommandEntry, mark=Mark, has_written=cython.bint)
+    cpdef Requirement requirement_for(self, Session session, list argv, object reply, long long began_offset,
+                                      long long began_count, long long now_ms)
+    @cython.locals(need=Requirement)
+    cdef Requirement _for_write(self, long long offset, long long aof_bytes)
+    @cython.locals(acks=WriteAcks, awaits_disk=cython.bint, need=Requirement)
+    cdef Requirement _for_read(self, Mark mark, bint has_acks)
+    cpdef Requirement for_message(self)
+    @cython.locals(need=Requirement)
+    cpdef end_batch(self)
+    cpdef bytes outcome(self, Requirement need, long long now_ms)

@@ -1,0 +1,187 @@
+"""Decides what a reply waits for, so that none acknowledges or shows a write that could still be lost.
+
+- A write waits until it is on this node's disk and, with `cluster-write-acks`, on the in-sync replicas.
+- Any other reply of a command that can access data is a read, even an error. It waits in the same way for the
+  last write that it may have seen (unsafe_writes.py). With write acks, it also needs the read lease.
+- An ASK redirect says that a key is no longer here, and the client then writes it on another shard. It waits
+  like a write, or a promoted replica could bring the old key back. So does a listing of a migrating slot,
+  from which tools conclude that the migration is complete.
+- A message that a write causes, such as a keyspace notification, waits for the disk.
+
+If the disk fails, the replies that wait for it become errors. Their writes stay applied, and are stored once
+it works again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.executor import Executor
+from starling.cluster.engine.requirement import NEVER, Requirement
+from starling.cluster.engine.unsafe_writes import Mark
+from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import Kind, Session
+from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
+
+_NORMAL, _PUBSUB, _QUEUED, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NEVER
+_KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
+_EXEC = [b"exec"]
+
+
+class ReplyRules:
+    def __init__(self, server: Server, executor: Executor, acks: WriteAcks) -> None:
+        self._server, self._executor, self._acks = server, executor, acks
+        self._table, self._unsafe, self.waiting = executor.table, executor.unsafe, acks.waiting
+        self._stored, self._aof_buffer, self._replication = (
+            server.stored,
+            server.aof_buffer,
+            server.replication,
+        )
+        self._writes: Requirement | None = None
+        """The writes of a batch share one requirement, and so one place in each connection's queue."""
+        self._messages: Requirement | None = None
+        server.buffers.held_reply_bytes, server.queries.await_acks = self._size_bytes, self._await_writes
+
+    def _size_bytes(self) -> int:
+        return self._unsafe.size_bytes() + self.waiting.size_bytes()
+
+    def _fed_bytes(self) -> int:
+        """Returns the AOF position that a write of this moment waits for, or 0."""
+        is_behind = self._stored.is_behind()
+        return self._aof_buffer.taken_bytes + len(self._aof_buffer.pending) if is_behind else 0
+
+    # What to wait for
+
+    def requirement_for(
+        self,
+        session: Session,
+        argv: list[bytes],
+        reply: Reply,
+        began_offset: int,
+        began_count: int,
+        now_ms: int,
+    ) -> Requirement | None:
+        """Returns None if the reply can be sent now. Takes `session.write_offset` and `UnsafeWrites.count`
+        from before the request. The count is -1 if the request has waited, and so may have written.
+        """
+        # With RESP3, a subscribed client can read and write too.
+        if not (session.kind is _NORMAL or session.kind is _PUBSUB) or reply is _QUEUED:
+            return None
+        acks, aof_bytes = self._acks, self._fed_bytes()
+        has_acks = acks.is_on and acks.covers(session, now_ms)
+        if has_acks and session.write_offset != began_offset:
+            is_done = acks.note_write(session.write_offset)
+            return None if is_done and not aof_bytes else self._for_write(session.write_offset, aof_bytes)
+        if not aof_bytes and (not has_acks or acks.is_any_read_safe()):
+            return None
+        # After a delayed EXEC, `argv` is the transaction's last command.
+        entry = (
+            self._table.find_propagated(_EXEC) if session.last_command == "exec" else self._table.find(argv)
+        )
+        if entry is None:
+            return None
+        # A script can return any error, so the text does not show whether the request was executed.
+        if type(reply) is ErrorReply and reply is session.rejection:
+            if not reply.startswith(b"ASK "):
+                return None
+            return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
+        mark = self._unsafe.shown_by(entry, argv)
+        has_written = aof_bytes != 0 and began_count != self._unsafe.count
+        if mark is None:
+            has_written = has_written and began_count >= 0
+            return self._without_data(entry, argv, reply, has_acks=has_acks, has_written=has_written)
+        if has_written and "readonly" not in entry.flags:
+            if not has_acks:
+                return self._for_write(-1, aof_bytes)
+            mark = self._unsafe.latest  # A script may have written to the AOF alone.
+        if self._replication.primary is not None or (
+            self._server.is_sharded and entry.is_fanned_out(session)
+        ):
+            return None
+        return self._for_read(mark, has_acks=has_acks)
+
+    def _for_write(self, offset: int, aof_bytes: int) -> Requirement:
+        need = self._writes
+        if need is None or (need.offset < 0) != (offset < 0):
+            need = self._writes = Requirement(aof_bytes)
+            need.writes = True
+        need.aof_bytes = max(need.aof_bytes, aof_bytes)
+        if offset >= 0:
+            need.offset, need.deadline_ms = max(need.offset, offset), self._acks.deadline_ms()
+        return need
+
+    def _for_read(self, mark: Mark, has_acks: bool) -> Requirement | None:
+        acks = self._acks
+        awaits_disk = mark.aof_bytes > self._stored.end_bytes
+        if not (awaits_disk or (has_acks and not acks.may_show(mark.offset))):
+            return None
+        need = Requirement(mark.aof_bytes)
+        if has_acks:
+            acks.hold_read(need, mark.offset)
+        return need
+
+    def _for_redirect(self, mark: Mark, *, has_acks: bool) -> Requirement | None:
+        if not (has_acks and self._acks.has_unacknowledged_writes()):
+            return self._for_read(mark, has_acks=has_acks)
+        need = Requirement(mark.aof_bytes)
+        need.redirects = True
+        self._acks.hold_read(need, self._acks.await_all_changes())
+        return need
+
+    def _without_data(
+        self, entry: CommandEntry, argv: list[bytes], reply: Reply, *, has_acks: bool, has_written: bool
+    ) -> Requirement | None:
+        core = self._server.core
+        if entry.name in _KEY_LISTINGS and core is not None and type(reply) is not ErrorReply:
+            is_migrating = int(argv[2]) in core.migrating
+            return self._for_redirect(self._unsafe.latest, has_acks=has_acks) if is_migrating else None
+        # Outside cluster mode, only a PING that goes unanswered makes Sentinel replace this node.
+        is_probe = core is None and entry.name == "ping" and self._server.health is NodeHealth.DISK_STALLED
+        if not (has_written or is_probe):
+            return None
+        need = Requirement(self._fed_bytes())
+        need.is_lenient = True
+        return need
+
+    def for_message(self) -> Requirement | None:
+        """Returns what a push message that arises now waits for."""
+        if not (self._executor.is_writing() and self._stored.is_awaited()):
+            return None
+        if self._messages is None:
+            self._messages = Requirement(_NEVER)  # The write reaches the AOF buffer after its messages.
+            self._messages.is_lenient = True
+        return self._messages
+
+    def end_batch(self) -> None:
+        self._writes = None
+        self._unsafe.end_batch(self._acks.confirmed)
+        if (need := self._messages) is not None:
+            self._messages, need.aof_bytes = None, self._fed_bytes()
+            if not need.aof_bytes or self._replication.aof_failed:
+                self.waiting.release()
+
+    def _await_writes(self) -> Callable[[], bool]:
+        """Returns a function that says whether all writes so far have become safe."""
+        acks, replication, aof_bytes = self._acks, self._replication, self._fed_bytes()
+        offset = acks.await_all_changes() if acks.is_on and replication.primary is None else -1
+
+        def is_safe() -> bool:
+            is_stored = aof_bytes <= self._stored.end_bytes or replication.aof_failed
+            return is_stored and (not acks.is_on or acks.confirmed >= offset)
+
+        return is_safe
+
+    # When the wait is over
+
+    def outcome(self, need: Requirement, now_ms: int) -> bytes | None:
+        """Returns b"" if the reply may be sent, the error that replaces it, or None if it must wait."""
+        if need.aof_bytes > self._stored.end_bytes:
+            if not self._replication.aof_failed:
+                return None
+            return b"" if need.is_lenient else need.disk_error(self._aof_buffer.error)
+        if need.offset < 0 or self._acks.is_met(need):
+            return b""
+        return need.timeout_error() if now_ms >= need.deadline_ms else None

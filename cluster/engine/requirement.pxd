@@ -1,0 +1,7 @@
+cimport cython
+
+
+@cython.final
+cdef class Requirement:
+    cdef public long long aof_bytes, offset, request_ms, deadline_ms
+    cdef public bint writes, redirects, is_lenient

@@ -1,1 +1,0 @@
-cdef bint _reads_any_key(object spec) except -1

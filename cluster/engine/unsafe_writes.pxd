@@ -1,0 +1,51 @@
+cimport cython
+
+from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
+from starling.cluster.engine.propagate cimport WriteList
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.stored_writes cimport StoredWrites
+
+cdef Py_ssize_t _KEY_OVERHEAD_BYTES
+cdef int _NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY
+
+
+@cython.final
+cdef class Mark:
+    cdef readonly long long serial, offset, aof_bytes
+
+
+cdef Mark _later(Mark one, Mark other)
+
+
+cdef class UnsafeWrites(WriteList):
+    cdef public bint has_acks
+    cdef readonly long long count
+    cdef readonly Mark latest
+    cdef CommandTable _table
+    cdef StoredWrites _stored
+    cdef Replication _replication
+    cdef AofBuffer _aof_buffer
+    cdef bint _is_batch_open
+    cdef Mark _older_mark, _floor, _calls
+    cdef dict _keys, _older_keys, _scopes
+    cdef Py_ssize_t _key_bytes, _older_key_bytes
+
+    cpdef Py_ssize_t size_bytes(self) except -1
+    cpdef bint is_kept(self) except -1
+    @cython.locals(entry=CommandEntry, keys=list)
+    cpdef add(self, list argv)
+    cdef _extend_batch(self)
+    @cython.locals(before=Py_ssize_t)
+    cdef _add_key(self, object key)
+    @cython.locals(mark=Mark)
+    cpdef end_batch(self, long long confirmed)
+    @cython.locals(scope=cython.int, mark=Mark)
+    cpdef Mark shown_by(self, CommandEntry entry, list argv)
+    @cython.locals(mark=Mark, keys=list)
+    cpdef Mark of_keys(self, CommandEntry entry, list argv)
+    @cython.locals(mark=Mark)
+    cdef Mark _of_key(self, object key, Mark earlier)
+    @cython.locals(mark=Mark, has_keys=Py_ssize_t)
+    cpdef note_call(self, CommandEntry entry, list argv)
+    cdef int _scope(self, CommandEntry entry) except -1

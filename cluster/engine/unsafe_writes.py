@@ -1,0 +1,162 @@
+"""Lists the keys of the writes that could still be lost, so that only reads of those keys wait.
+
+A write is *unsafe* until it is on this node's disk, with `appendfsync always`, and on every in-sync replica,
+with `cluster-write-acks`.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.engine.command_table import CommandEntry, CommandTable, is_custom
+from starling.cluster.engine.propagate import WriteList
+from starling.cluster.server.server import Server
+from starling.cluster.spec.command import CommandSpec
+
+KEYS_MAX = 100_000
+"""Beyond this many, every key counts as written."""
+_KEY_OVERHEAD_BYTES = 96
+_NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY = 0, 1, 2, 3, 4
+"""What a command's reply can show. These are C constants in the compiled build."""
+_SCOPES = {
+    **dict.fromkeys(("function|list", "function|dump"), _LIBRARIES),
+    **dict.fromkeys(("exec", "eval", "eval_ro", "evalsha", "evalsha_ro"), _CALLS),
+    # A function may be written in Python, and need no call.
+    **dict.fromkeys(("fcall", "fcall_ro", "sort", "sort_ro"), _ANY_KEY),
+}
+
+
+def _scope_of(spec: CommandSpec) -> int:
+    if spec.name.startswith("ft.cursor"):
+        return _NO_DATA  # Each batch of rows has waited, and an error in their place would lose them.
+    if is_custom(spec):
+        return _ANY_KEY
+    return _SCOPES.get(spec.name, _OWN_KEYS if "readonly" in spec.flags or spec.writes else _NO_DATA)
+
+
+class Mark:
+    """The end of one batch's writes, in the replication stream and in the AOF buffer."""
+
+    def __init__(self, serial: int) -> None:
+        self.serial = serial
+        self.offset = self.aof_bytes = 0
+
+
+def _later(one: Mark, other: Mark | None) -> Mark:
+    return one if other is None or one.serial >= other.serial else other
+
+
+class UnsafeWrites(WriteList):
+    """Maps each recently written key to the mark of its last write. Two maps take turns, and the older one is
+    emptied once all of its writes are safe.
+
+    `has_acks` says whether cluster-write-acks is in effect. `count` grows with each listed write.
+    """
+
+    def __init__(self, server: Server, table: CommandTable) -> None:
+        self._table, self._stored = table, server.stored
+        self._replication, self._aof_buffer = server.replication, server.aof_buffer
+        self.has_acks = self._is_batch_open = False
+        self.count = 0
+        self.latest = self._older_mark = self._floor = Mark(0)
+        """`_floor` is the last mark that concerns every key, as after FLUSHALL."""
+        self._keys: dict[bytes, Mark] = {}
+        self._older_keys: dict[bytes, Mark] = {}
+        self._key_bytes = self._older_key_bytes = 0
+        self._calls: Mark | None = None
+        """What the calls of the running transaction or script have seen."""
+        self._scopes: dict[str, int] = {}
+
+    def size_bytes(self) -> int:
+        return self._key_bytes + self._older_key_bytes
+
+    # Writes
+
+    def is_kept(self) -> bool:
+        return self.has_acks or self._stored.is_awaited()
+
+    def add(self, argv: list[bytes]) -> None:
+        entry = self._table.find_propagated(argv)
+        if entry is not None and not entry.writes:
+            return
+        self._extend_batch()
+        if entry is None or len(self._keys) > KEYS_MAX:
+            self.add_all()
+        elif 0 < entry.first_key == entry.last_key < len(argv):
+            self._add_key(argv[entry.first_key])
+        elif keys := entry.keys(argv):
+            for key in keys:
+                self._add_key(key)
+        else:
+            self.add_all()
+
+    def _extend_batch(self) -> None:
+        if not self._is_batch_open:
+            self._is_batch_open, self.latest = True, Mark(self.latest.serial + 1)
+        self.count += 1
+        self.latest.offset = self._replication.data_offset
+        if self._stored.is_awaited():
+            self.latest.aof_bytes = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
+
+    def _add_key(self, key: bytes) -> None:
+        before = len(self._keys)
+        self._keys[key] = self.latest
+        if len(self._keys) > before:
+            self._key_bytes += _KEY_OVERHEAD_BYTES + len(key)
+
+    def add_all(self) -> None:
+        """Counts every key as written now."""
+        self._extend_batch()
+        self._floor = self._older_mark = self.latest
+        self._keys.clear()
+        self._older_keys.clear()
+        self._key_bytes = self._older_key_bytes = 0
+
+    def end_batch(self, confirmed: int) -> None:
+        """Takes the offset that all in-sync replicas have reached."""
+        self._is_batch_open = False
+        if not (self._key_bytes or self._older_key_bytes):
+            return
+        mark = self._older_mark
+        if mark.aof_bytes <= self._stored.end_bytes and (mark.offset <= confirmed or not self.has_acks):
+            self._older_keys.clear()
+            self._keys, self._older_keys, self._older_mark = self._older_keys, self._keys, self.latest
+            self._key_bytes, self._older_key_bytes = 0, self._key_bytes
+
+    # Reads
+
+    def shown_by(self, entry: CommandEntry, argv: list[bytes]) -> Mark | None:
+        """Returns the mark of the last write that a reply may show, or None if it shows no data."""
+        scope = self._scope(entry)
+        if scope == _OWN_KEYS:
+            return self.of_keys(entry, argv)
+        if scope == _CALLS:
+            mark = _later(self._floor, self._calls)
+            self._calls = None
+            return mark
+        return None if scope == _NO_DATA else self._floor if scope == _LIBRARIES else self.latest
+
+    def of_keys(self, entry: CommandEntry, argv: list[bytes]) -> Mark:
+        """A request without keys, such as SCAN, may show any."""
+        if not (self._key_bytes or self._older_key_bytes):
+            return self._floor
+        if 0 < entry.first_key == entry.last_key < len(argv):
+            return self._of_key(argv[entry.first_key], self._floor)
+        mark, keys = self._floor, entry.keys(argv)
+        for key in keys:
+            mark = self._of_key(key, mark)
+        return mark if keys else self.latest
+
+    def _of_key(self, key: bytes, earlier: Mark) -> Mark:
+        mark = self._keys.get(key)
+        return _later(earlier, self._older_keys.get(key) if mark is None else mark)
+
+    def note_call(self, entry: CommandEntry, argv: list[bytes]) -> None:
+        """Notes a command that a transaction or script is about to run."""
+        has_keys = self._key_bytes or self._older_key_bytes
+        if has_keys and self._scope(entry) != _CALLS and (mark := self.shown_by(entry, argv)) is not None:
+            self._calls = _later(mark, self._calls)
+
+    def _scope(self, entry: CommandEntry) -> int:
+        scope = self._scopes.get(entry.name)
+        if scope is None:
+            scope = self._scopes[entry.name] = _scope_of(entry.spec)
+        return scope

@@ -1,0 +1,22 @@
+cimport cython
+
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.aof_buffer cimport AofBuffer
+
+
+@cython.final
+cdef class StoredWrites:
+    cdef readonly long long end_bytes
+    cdef public bint is_full
+    cdef dict _settings
+    cdef AofBuffer _aof_buffer
+    cdef Replication _replication
+    cdef long long _offset, _data_generation, _renumbered_bytes
+
+    @cython.locals(policy=str)
+    cpdef bint is_awaited(self) except -1
+    @cython.locals(aof_buffer=AofBuffer)
+    cpdef bint is_behind(self) except -1
+    cpdef long long offset(self) except *
+    cpdef advance(self, long long end_bytes, long long offset)
+    cdef _follow_data(self)

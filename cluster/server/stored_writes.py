@@ -1,0 +1,58 @@
+"""How far the executed writes are on disk, for all that waits for them under `appendfsync always`."""
+
+from __future__ import annotations
+
+from starling.cluster.replication.replication import Replication
+from starling.cluster.server.aof_buffer import AofBuffer
+from starling.cluster.spec.options import ServerOptions
+
+
+class StoredWrites:
+    """`end_bytes` is the position in the AOF buffer up to which a restart would load the writes. While
+    `is_full`, so much waits for the disk that the node takes no further write.
+    """
+
+    def __init__(self, options: ServerOptions, aof_buffer: AofBuffer, replication: Replication) -> None:
+        self._settings = vars(options)
+        """Each write reads `appendfsync` here, which is cheaper than an attribute, and never outdated."""
+        self._aof_buffer, self._replication = aof_buffer, replication
+        self.end_bytes = 0
+        self.is_full = False
+        self._offset = self._data_generation = 0
+        self._renumbered_bytes = -1
+        """The offsets of the writes up to this position are those of an earlier stream."""
+
+    def is_awaited(self) -> bool:
+        if not self._aof_buffer.is_open:
+            return False
+        policy: str = self._settings["appendfsync"]
+        return policy[0] == "a"  # Compiled code compares a character without a call.
+
+    def is_behind(self) -> bool:
+        """Returns whether some write has yet to be stored, and replies wait for that."""
+        aof_buffer = self._aof_buffer
+        return aof_buffer.taken_bytes + len(aof_buffer.pending) > self.end_bytes and self.is_awaited()
+
+    def offset(self) -> int:
+        """Returns the replication offset up to which nothing waits for the disk."""
+        if not self.is_awaited():
+            return self._replication.offset
+        self._follow_data()
+        if not self.is_behind():
+            self._offset = self._replication.applied_offset()
+        return self._offset
+
+    def advance(self, end_bytes: int, offset: int) -> None:
+        self._follow_data()
+        self.end_bytes = max(self.end_bytes, end_bytes)
+        if end_bytes > self._renumbered_bytes:
+            self._offset = max(self._offset, offset)
+
+    def forget_offsets(self) -> None:
+        """Called when the stream's offsets come to stand for other commands."""
+        self._offset, self._renumbered_bytes = 0, self._aof_buffer.fed_bytes
+
+    def _follow_data(self) -> None:
+        if self._data_generation != self._replication.data_generation:
+            self._data_generation = self._replication.data_generation
+            self.forget_offsets()
