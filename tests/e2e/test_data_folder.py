@@ -222,6 +222,21 @@ def test_a_snapshot_that_was_saved_after_config_set_dir_starts_a_node(up, tmp_pa
     assert [up(folder=each)[1].get("k") for each in (old, new)] == ["v", "v"]
 
 
+def test_a_clean_shutdown_does_not_pass_off_an_outdated_aof_after_config_set_dir(up, refusal, tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    new.mkdir()
+    process, client = up("--enable-protected-configs", "yes", folder=old)
+    client.set("k", "outdated")
+    client.config_set("dir", str(new))
+    client.bgrewriteaof()
+    process.wait_for("Background AOF rewrite finished")
+    client.config_set("dir", str(old))
+    client.set("k", "v")
+    stop(process)
+    assert f"latest writes is {new}" in refusal(folder=old)
+    assert up(folder=new)[1].get("k") == "v"
+
+
 def test_servers_without_files_share_a_folder_and_overwrite_nothing(up, tmp_path):
     _, early = up(*CACHE)
     up(*CACHE)

@@ -279,7 +279,8 @@ class FileClaims:
 
     def close(self, *, has_snapshot: bool) -> None:
         with suppress(*RESOURCE_ERRORS):
-            if has_snapshot and self._aof_dir != self._dir and not self.folder.total_bytes():
+            is_away = has_snapshot and self._aof_dir != self._dir
+            if is_away and not Neighbors(self._files, self._options).has_aof(self._aof_folder):
                 self._aof_dir = self._dir  # A start here loads the final snapshot.
                 self.note_snapshot()
         self._writer.wait(_WAIT_MS)
