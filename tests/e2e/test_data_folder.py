@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import time
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -152,13 +153,19 @@ def test_the_aof_follows_a_renamed_snapshot(up, tmp_path):
     assert up(*B)[1].get("k") == "v"
 
 
-def test_a_new_dbfilename_beside_a_stated_appendonly_stops_the_start(up, refusal, tmp_path):
+@pytest.mark.parametrize("evidence", ["appendonly", "port", "port of a further server"])
+def test_a_new_dbfilename_stops_the_start(up, refusal, tmp_path, evidence):
+    if "further" in evidence:
+        up()
     process, client = up(*A)
     client.set("k", "v")
-    process.kill()
-    message = refusal(*B, "--appendonly", "yes")
-    (tmp_path / re.search(r"delete (\S+)", message)[1]).unlink()
-    assert up(*B, "--appendonly", "yes")[1].get("k") == "v"
+    port = client.config_get("port")["port"]
+    stop(process)
+    message = refusal(*B, *(("--appendonly", "yes") if evidence == "appendonly" else ("--port", port)))
+    name, directives = re.search(r"delete (\S+) and start with (.*?)\. ", message).groups()
+    (tmp_path / name).unlink()
+    flags = [f"--{each}".split() for each in re.findall("'(.*?)'", directives)]
+    assert up(*B, *chain(*flags))[1].get("k") == "v"
 
 
 @pytest.mark.parametrize("then", [A, B])

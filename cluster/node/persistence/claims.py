@@ -13,6 +13,7 @@ from contextlib import suppress
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.neighbors import (
     Neighbors,
+    client_port,
     config_file,
     second_folder,
     states_appendonly,
@@ -70,26 +71,32 @@ class FileClaims:
             options.appenddirname = self._aof_folder = own
             self._owner = neighbors.owners.get(own)
         elif own or neighbors.has_aof(self._first):
-            if not own and self._is_free(self._aof_name(self._first)):
-                self._report_stopped_owner(neighbors.owners.get(self._first))
+            if not own:
+                self._report_stopped_owner(neighbors)
             options.appenddirname = second_folder(options, self._first)
             if (owner := neighbors.owners.get(own)) and owner.cluster_config_file == config_file(options):
                 self._has_twin = options.cluster_enabled or list(owner.snapshots) == [options.dbfilename]
 
-    def _report_stopped_owner(self, owner: Owner | None) -> None:
-        """No file shows whether this is a further server, or the AOF's owner with a new name."""
-        options, first = self._options, self._first
+    def _report_stopped_owner(self, neighbors: Neighbors) -> None:
+        """No file proves whether this is a further server, or an AOF's owner with a new name."""
+        options, same_port = self._options, neighbors.folders_of_same_port()
+        folder = next((each for each in (*same_port, self._first) if self._is_free(self._aof_name(each))), "")
+        if not folder:
+            return
+        owner = neighbors.owners.get(folder)
         directive = "cluster-config-file" if owner and owner.cluster_config_file else "dbfilename"
         if owner is None:
-            text = f"The AOF in {first} may be that of another server in this directory."
+            text = f"The AOF in {folder} may be that of another server in this directory."
             remedy = "start with 'appendonly yes'"
         else:
             name = owner.cluster_config_file or next(iter(owner.snapshots))
-            text = f"The AOF in {first} belongs to the server with '{directive} {name}'."
-            remedy = f"delete {first}{owner_suffix(options)} and start with 'appendonly yes'"
-        second = second_folder(options, first)
-        # With a stated `appendonly yes`, Redis would load this AOF, so starting empty would be a loss.
-        if states_appendonly(options) and self._files.size_bytes(options.dbfilename) is None:
+            text = f"The AOF in {folder} belongs to the server with '{directive} {name}'."
+            remedy = f"delete {folder}{owner_suffix(options)} and start with 'appendonly yes'"
+            remedy += f" and 'appenddirname {folder}'" if folder != self._first else ""
+        second = second_folder(options, self._first)
+        # Starting empty would be a loss if the owner's clients come here, or if Redis would load this AOF.
+        is_expected = states_appendonly(options) or (options.appendonly and folder in same_port)
+        if is_expected and self._files.size_bytes(options.dbfilename) is None:
             raise OSError(
                 errno.EEXIST,
                 f"{text} If that is this server, {remedy}. Otherwise set 'appenddirname {second}'.",
@@ -267,7 +274,7 @@ class FileClaims:
         before = self._owner.snapshots if self._owner else {}
         snapshots = {self._first_name: before.get(self._first_name, seen), self._options.dbfilename: seen}
         aof_dir = "" if self._aof_dir == self._dir else self._aof_dir
-        return Owner(config_file(self._options), snapshots, aof_dir)
+        return Owner(config_file(self._options), snapshots, aof_dir, client_port(self._options))
 
     @property
     def _owner_name(self) -> str:

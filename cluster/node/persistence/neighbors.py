@@ -20,6 +20,10 @@ def config_file(options: ServerOptions) -> str:
     return options.cluster_config_file if options.cluster_enabled else ""
 
 
+def client_port(options: ServerOptions) -> str:
+    return str(options.port or options.tls_port or options.unixsocket)
+
+
 def second_folder(options: ServerOptions, first: str) -> str:
     """Returns the AOF directory of a server that finds the directory `first` taken."""
     return f"{first}-{(config_file(options) or options.dbfilename).replace('/', '-')}"
@@ -59,6 +63,12 @@ class Neighbors:
         if own := own or [each for each in folders if self._is_renamed(self.owners[each], aof)]:
             return own[0]
         return first if first not in folders and self._takes_unowned(aof) else ""
+
+    def folders_of_same_port(self) -> list[str]:
+        """Returns the AOF directories of the standalone servers that have last run on this node's port."""
+        port = client_port(self._options)
+        same = (each for each, owner in self.owners.items() if owner.port == port)
+        return [each for each in same if not self.owners[each].cluster_config_file and self.has_aof(each)]
 
     def check_aof_is_here(self) -> None:
         """Raises OSError if this node has written its AOF in another working directory since."""

@@ -44,12 +44,14 @@ class SeenSnapshot(NamedTuple):
 class Owner(NamedTuple):
     """`cluster_config_file` is "" for a standalone server. `snapshots` is keyed by `dbfilename`. After CONFIG
     SET, it also has the name from the start, because the next start may use either. `aof_dir` is set if
-    CONFIG SET dir has left the current AOF in another working directory than this file.
+    CONFIG SET dir has left the current AOF in another working directory than this file. `port` tells
+    a new `dbfilename` from a further server.
     """
 
     cluster_config_file: str
     snapshots: dict[str, SeenSnapshot]
     aof_dir: str = ""
+    port: str = ""
 
 
 def owner_suffix(options: ServerOptions) -> str:
@@ -65,8 +67,8 @@ def read_owner(files: Files, name: str) -> Owner | None:
         snapshots = {key: SeenSnapshot(*values) for key, values in stored["snapshots"].items()}
         types = [str, int, int, int, int, int, str]
         is_valid = snapshots and all(list(map(type, each)) == types for each in snapshots.values())
-        owner = Owner(str(stored["cluster_config_file"]), snapshots, str(stored.get("aof_dir", "")))
-        return owner if is_valid else None
+        aof_dir, port = str(stored.get("aof_dir", "")), str(stored.get("port", ""))
+        return Owner(str(stored["cluster_config_file"]), snapshots, aof_dir, port) if is_valid else None
     except (ValueError, LookupError, TypeError, AttributeError):
         return None
 
