@@ -122,9 +122,9 @@ def test_the_aof_of_a_lone_redis_is_loaded_whatever_its_dbfilename(up, left_by_r
     assert up(*A)[1].get("k") == "a"
 
 
-@pytest.mark.parametrize("is_copied", [False, True])
+@pytest.mark.parametrize("then", ["nothing", "a copy", "a run without writes"])
 def test_an_aof_that_redis_had_stopped_using_does_not_replace_its_snapshot(
-    up, refusal, left_by_redis, tmp_path, is_copied
+    up, refusal, left_by_redis, tmp_path, then
 ):
     def wait_for_next_second():
         began_s = time.time()
@@ -134,7 +134,9 @@ def test_an_aof_that_redis_had_stopped_using_does_not_replace_its_snapshot(
     left_by_redis("stale", "--appendonly", "yes", folder=folder)
     wait_for_next_second()
     left_by_redis("current", folder=folder)
-    if is_copied:
+    if then == "a run without writes":
+        stop(up("--appendonly", "no", folder=folder)[0])
+    if then == "a copy":
         wait_for_next_second()
         folder = shutil.copytree(folder, tmp_path / "copy")
         follow_advice(refusal(folder=folder), "dump.rdb")

@@ -213,7 +213,8 @@ class DataFiles:
         ignored the AOF then, and its snapshot does not say so. Returns None if nothing shows which is newer.
         """
         choice, saved_s = self.choose(), self.snapshot.saved_s
-        if choice.has_all or not choice.loads_aof or self.record.state or not saved_s:
+        is_known = self.record.state not in (b"", b"unloaded")  # Release 1.4 may have ignored it too.
+        if choice.has_all or not choice.loads_aof or is_known or not saved_s:
             return choice
         times_s = [self._files.changed_ns(path) // 10**9 for path in self._paths]
         if max(times_s) < saved_s:
