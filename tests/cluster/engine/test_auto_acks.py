@@ -241,8 +241,17 @@ def test_the_replica_with_the_most_data_replaces_an_only_copy_that_returns_empty
     assert int(cluster_info(shard.primary)["cluster_lost_writes_age_ms"]) > 0
 
 
-def test_the_same_holds_if_it_returns_as_a_new_node():
+def return_as_new_node(shard):
+    shard.primary.restore_directory({})
+    shard.primary.settings |= {"cluster_announce_hostname": "first"}
+    shard.primary.start()
+    shard.primary.call("CLUSTER", "MEET", shard.hosts[1].host, "7000")
+
+
+@pytest.mark.parametrize("is_attached", [False, True])
+def test_the_same_holds_if_it_returns_as_a_new_node(is_attached):
     shard = formed(replicas=2)
+    old_id = shard.primary.node_id
     config_set([shard.primary], "cluster-announce-hostname", "first")
     shard.run(TIMEOUT_MS)
     shard.written = leave_primary_alone(shard)
@@ -250,10 +259,11 @@ def test_the_same_holds_if_it_returns_as_a_new_node():
     start_all(shard.replicas)
     shard.run(4 * TIMEOUT_MS)
     assert not any(map(owns_slots, shard.replicas))
-    shard.primary.restore_directory({})
-    shard.primary.settings |= {"cluster_announce_hostname": "first"}
-    shard.primary.start()
-    shard.primary.call("CLUSTER", "MEET", shard.hosts[1].host, "7000")
+    crash_all(shard.replicas)
+    return_as_new_node(shard)
+    if is_attached:  # The autopilot does that if it has not noticed the failure yet.
+        shard.until(lambda: shard.primary.call("CLUSTER", "REPLICATE", old_id) == b"OK", TIMEOUT_MS)
+    start_all(shard.replicas)
     take_over(shard, shard.replica, 10 * TIMEOUT_MS)
     assert shard.held_by(shard.replica) == shard.written
     assert "cluster_lost_writes_age_ms" in cluster_info(shard.replica)

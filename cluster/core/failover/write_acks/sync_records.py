@@ -162,15 +162,19 @@ class SyncRecords:
             return False
         has_won = candidate is primary and candidate.config_epoch > record.config_epoch
         copies = record.primary_id, *record.members
-        return not (has_won or candidate.node_id in copies or all(map(self._is_lost, copies)))
+        if has_won or candidate.node_id in copies:
+            return False
+        return not all(self._is_lost(each, candidate) for each in copies)
 
-    def _is_lost(self, node_id: str) -> bool:
+    def _is_lost(self, node_id: str, candidate: Peer) -> bool:
         """Returns whether `cluster-write-acks auto` gives up on this in-sync copy."""
         peer = self._members.get(node_id)
         if peer is None or not self._env.settings.acks_alone:
             return False
         new = replacement_of(self._env, self._members, peer, peer.failed_since_ms)
-        return new is not None and not new.is_replica  # A replica may only be loading its old files.
+        # A new node may already have been attached to the dead primary. A replica of another shard is more
+        # likely to be loading its old files.
+        return new is not None and new is not candidate and new.primary_id in (None, candidate.primary_id)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
         """Records our vote for `candidate` to take these slots from `primary`. The caller saves nodes.conf.
