@@ -1,4 +1,4 @@
-"""Marks the replication ids that begin with CLUSTER FAILOVER TAKEOVER.
+"""Marks the replication ids that begin with a takeover, by an operator or from copies that seem lost.
 
 An election keeps every acknowledged write, and a takeover need not. A node that returns much later must tell
 the two apart before a full sync replaces its data. Snapshots and AOFs already list the earlier replication

@@ -77,7 +77,9 @@ class DataDiscarded:
 
 @value
 class DataChosen:
-    """An operator makes this node's data that of its shard, with CLUSTER FAILOVER TAKEOVER."""
+    """This node's data becomes that of its shard, although it may lack acknowledged writes: by CLUSTER
+    FAILOVER TAKEOVER, or because all in-sync copies count as lost.
+    """
 
 
 @value

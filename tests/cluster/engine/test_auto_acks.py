@@ -269,6 +269,24 @@ def test_the_same_holds_if_it_returns_as_a_new_node(is_attached):
     assert "cluster_lost_writes_age_ms" in cluster_info(shard.replica)
 
 
+def test_an_only_copy_whose_disk_only_seemed_lost_sets_its_keys_aside():
+    shard = formed()
+    config_set([shard.primary], "cluster-announce-hostname", "first")
+    shard.run(TIMEOUT_MS)
+    leave_primary_alone(shard)
+    assert shard.primary.call("RPUSH", KEY, "precious") == len(shard.written) + 1
+    shard.primary.crash()
+    unmounted = dict(shard.primary.disk.contents)
+    return_as_new_node(shard)
+    shard.replica.start()
+    take_over(shard, shard.replica, 10 * TIMEOUT_MS)
+    shard.primary.crash()
+    shard.primary.restore_directory(unmounted)
+    shard.primary.start()
+    shard.until(lambda: in_sync(shard.replica) == {shard.primary}, 10 * TIMEOUT_MS)
+    assert b"precious" in shard.primary.disk.contents["set-aside-1-dump.rdb"]
+
+
 def test_a_member_with_the_hostname_of_the_only_copy_does_not_show_that_its_disk_is_lost():
     shard = formed()
     for host in shard.primary, shard.replica:

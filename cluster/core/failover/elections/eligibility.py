@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from starling.cluster.core.effects import DataChosen
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.elections.obstacles import LOG_TEXTS, Obstacle, data_obstacle
 from starling.cluster.core.failover.elections.restored import awaits_better_data
@@ -46,6 +47,7 @@ class Eligibility:
         node_id = self._members.me.node_id
         if record is not None and record.members and node_id not in (record.primary_id, *record.members):
             self._local_copy.note_lost_writes(node_id)
+            self._outbox.emit(DataChosen())  # If such a disk returns after all, its node sets its keys aside.
 
     def primary_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
