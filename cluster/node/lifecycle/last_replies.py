@@ -43,7 +43,10 @@ def deliver(clients: Clients, port: StandalonePort | None, wait_ms: int, done: C
     deadlines_ms: dict[Draining, int] = dict.fromkeys(port.stop() if port else (), now_ms + wait_ms)
     for connection in clients:
         connection.lingers = True
-        connection.close()
+        if connection in clients.waiting.connections:
+            connection.close_unanswered()  # It waits for writes that will never be stored.
+        else:
+            connection.close()
         deadlines_ms[connection] = now_ms + (
             wait_ms if _is_awaited(connection.session) else min(wait_ms, BRIEF_MS)
         )

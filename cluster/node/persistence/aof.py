@@ -326,14 +326,13 @@ class AofWriter:
                 self.annotations.append()
             self._flush_within(_BRIEF_WAIT_MS)
         self._close()
-        self._release_all()
+        if not self._options.appendonly:
+            self._stored.advance(self._aof_buffer.fed_bytes, 0)
+        self.publish_error()
 
     def policy_changed(self) -> None:
         """Called for CONFIG SET appendfsync. Replies wait only for writes that have run under `always`."""
         self._flush_within(_BRIEF_WAIT_MS)
-        self._release_all()
-
-    def _release_all(self) -> None:
         self._stored.advance(self._aof_buffer.fed_bytes, 0)
         self.publish_error()
 

@@ -3,6 +3,7 @@
 import pytest
 
 from starling.tools.sim.nodes.cluster import NoReplyError
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import hold_children, power_off, restart, standalone
 
 
@@ -28,11 +29,16 @@ def test_a_restarted_primary_has_all_writes_and_passes_them_on(end):
         cluster.until(lambda: replica.call("GET", "a") == primary.call("GET", "a"), 10_000)
 
 
-def test_a_replica_that_is_promoted_just_after_its_sync_acknowledges_only_stored_writes():
+def promoted_before_its_aof():
     cluster, _, replica = pair()
     release = hold_children(replica)
     cluster.until(lambda: replica.node.persistence.aof_rewriter.is_running, 10_000)
     replica.call("REPLICAOF", "NO", "ONE")
+    return cluster, replica, release
+
+
+def test_a_replica_that_is_promoted_just_after_its_sync_acknowledges_only_stored_writes():
+    cluster, replica, release = promoted_before_its_aof()
     client = cluster.client(replica.host)
     with pytest.raises(NoReplyError):
         client.call("INCR", "a")
@@ -43,3 +49,27 @@ def test_a_replica_that_is_promoted_just_after_its_sync_acknowledges_only_stored
     power_off([replica], cluster.simulation.random)
     restart(replica)
     assert replica.call("GET", "a") == b"2"
+
+
+def test_no_other_client_sees_a_write_that_awaits_the_first_base_file():
+    cluster, replica, release = promoted_before_its_aof()
+    requests = ("BLPOP q 0", "RPUSH q x", "INCR a", "GET a", "SETNX a 1")
+    clients = [Connection(cluster, replica) for _ in requests]
+    for client, request in zip(clients, requests, strict=True):
+        client.send(*request.split())
+        cluster.run(100)
+    assert not any(each.replies for each in clients)
+    release()
+    cluster.until(lambda: all(each.replies for each in clients), 10_000)
+    assert [each.replies[0] for each in clients] == [[b"q", b"x"], 1, 2, b"2", 0]
+
+
+def test_a_forced_shutdown_does_not_acknowledge_a_write_that_awaits_the_first_base_file():
+    cluster, replica, _ = promoted_before_its_aof()
+    client = Connection(cluster, replica)
+    client.send("INCR", "a")
+    cluster.run(100)
+    cluster.send(replica.host, "SHUTDOWN", "NOSAVE", "FORCE")
+    cluster.until(lambda: not replica.world.alive, 15_000)
+    cluster.run(100)
+    assert client.replies == []
