@@ -350,6 +350,8 @@ class AofWriter:
         self.annotations.stop()
         self.backlog.close()
         self._syncing = []
+        if self.state == WAITING:
+            self.durable_bytes = 0  # Without a base file, no restart loads those writes.
         self.state = OFF
         self._aof_buffer.is_open = False
         self._aof_buffer.taken_bytes = self._aof_buffer.fed_bytes  # Replies may wait for these positions.
