@@ -12,7 +12,7 @@ from starling.cluster.server.server cimport Server
 from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.session.session cimport Session
 
-cdef object _NORMAL, _PUBSUB, _QUEUED
+cdef object _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY
 cdef long long _NEVER
 
 

@@ -24,9 +24,9 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.protocol.gossip.health import NodeHealth
-from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
+from starling.protocol.resp.types import NULL_ARRAY, QUEUED, ErrorReply, Reply
 
-_NORMAL, _PUBSUB, _QUEUED, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NEVER
+_NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NULL_ARRAY, NEVER
 _KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _EXEC = [b"exec"]
 
@@ -89,6 +89,8 @@ class ReplyRules:
                 return None
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
         mark = self._unsafe.shown_by(entry, argv)
+        if reply is _NULL_ARRAY and entry.name == "exec":
+            mark = self._unsafe.latest  # It shows that a watched key has been written.
         has_written = aof_bytes != 0 and began_count != self._unsafe.count
         if mark is None:
             has_written = has_written and began_count >= 0
