@@ -97,12 +97,11 @@ class NodeRequestHooks:
             self._stored.is_full = not self._stored.is_full
             self._node.replicas.disk_advanced()
             self._engine.retry_soon()
-        if self._aof.has_news:
+        if self._aof.take_news():
             self._take_news()
 
     def _take_news(self) -> None:
         aof = self._aof
-        aof.has_news = False
         if (
             self._server.core is not None
             and aof.always_syncs()

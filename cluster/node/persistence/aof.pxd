@@ -49,6 +49,8 @@ cdef class AofWriter:
     cpdef _store_ended(self, object error, bint is_written)
     @cython.locals(done=Extent, clock=Clock, spent_ns=cython.longlong)
     cdef _batch_stored(self)
+    @cython.locals(has_news=cython.bint)
+    cpdef bint take_news(self) except -1
     cpdef bint is_full(self) except -1
     @cython.locals(done=Extent, is_current=cython.bint)
     cpdef long long synced_position_offset(self) except *

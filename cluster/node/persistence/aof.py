@@ -473,6 +473,10 @@ class AofWriter:
             self._server.replication.links.acknowledge_stream()
             self._host.aof_synced()
 
+    def take_news(self) -> bool:
+        has_news, self.has_news = self.has_news, False
+        return has_news
+
     def is_full(self) -> bool:
         """Whether too many writes wait behind a running fsync."""
         return self.store.is_busy and len(self._aof_buffer.pending) > WAITING_BYTES_MAX
