@@ -332,9 +332,7 @@ class ServerNode:
                 and self.options.appendonly
                 and self.persistence.aof.holds_up_acks
             ):
-                # After a restart, data from any other source than the primary that lists us is not electable.
-                self.update_data_proof()
-                self.cluster.driver.wait_for_data_layout()
+                self.cluster.data_proof.primary_reached()
 
     def data_replaced(self) -> None:
         """Restarts the AOF after a full sync has replaced the dataset."""

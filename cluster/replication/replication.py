@@ -66,7 +66,8 @@ class Replication:
     unrecorded          the commands that the AOF has yet to record, or None if it records none
     data_generation     the number of times that a full sync has replaced all data
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
-    has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
+    has_outdated_proof  nodes.conf calls our files complete although writes are not fsynced, or names an
+                        earlier primary as their source
     is_takeover         the coming promotion may drop acknowledged writes, as CLUSTER FAILOVER TAKEOVER does
     is_enabling_aof     CONFIG SET has turned the AOF on, and its first rewrite has not ended
     aof_failed          despite `appendfsync always`, the AOF could not store writes that were executed

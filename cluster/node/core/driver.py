@@ -158,11 +158,6 @@ class CoreDriver:
         """Whether this node's own role, slots or proof are still being saved. Votes do not matter here."""
         return not (self._files.is_data_layout_saved or self._files.error)
 
-    def wait_for_data_layout(self) -> None:
-        """Blocks the event loop meanwhile."""
-        if self.awaits_data_layout:
-            self._files.writer.wait()
-
     def _saved(self, report: ConfigSaved | ConfigSaveFailed | SharedSaved) -> None:
         self.settle()  # A Persist that is still queued is not covered by this save.
         if isinstance(report, ConfigSaveFailed):
@@ -300,8 +295,8 @@ class CoreDriver:
             self._deferred_effects.append(effect)
         elif not self._stopped:  # A failed Persist stops the node, and a Send after it must not go out.
             try:
-                if isinstance(effect, _EFFECTS_THAT_DELETE_FILES):
-                    self.wait_for_data_layout()
+                if isinstance(effect, _EFFECTS_THAT_DELETE_FILES) and self.awaits_data_layout:
+                    self._files.writer.wait()
                 if not self._stopped:
                     self._handlers.get(type(effect), self._host.apply)(effect)
             except Exception as error:

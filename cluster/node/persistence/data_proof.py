@@ -6,6 +6,7 @@ fsynced. The settings after a restart therefore do not matter.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
@@ -36,7 +37,12 @@ class NodesConfWriter(Protocol):
     @property
     def is_durable(self) -> bool: ...
 
+    @property
+    def awaits_data_layout(self) -> bool: ...
+
     def settle(self) -> None: ...
+
+    def when_saved(self, action: Callable[[], None]) -> None: ...
 
     def wait_until_saved(self, timeout_ms: int | None = None) -> None: ...
 
@@ -67,7 +73,7 @@ class DataProof:
         self._is_running = self._was_kept_true = False
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""
-        self._retry_ms = 0
+        self._retry_ms = self._unsaved_sources = 0
         self._inputs, self._growing_id, self._growing_changes = server.core.inputs, "", 0
         self._writes = aof.saved_writes
 
@@ -116,6 +122,19 @@ class DataProof:
         self._growing_id = ""
         if self._is_running:
             self._save(self._describe())
+
+    def primary_reached(self) -> None:
+        """Keeps this replica's acks from counting until nodes.conf names the source of its data. After a
+        restart, data from any other source than the primary that lists it is not electable.
+        """
+        self.update()
+        if self._writer.awaits_data_layout:
+            self._count_unsaved_source(1)
+            self._writer.when_saved(lambda: self._count_unsaved_source(-1))
+
+    def _count_unsaved_source(self, change: int) -> None:
+        self._unsaved_sources += change
+        self._save(self._core.local_copy.saved_data)
 
     def aof_synced(self) -> None:
         """Like update(), between an fsync of the AOF and its acks. Usually only the offset has changed."""
@@ -256,7 +275,8 @@ class DataProof:
             if self._may_have_proof and not is_complete:
                 self._acks.remove()
         self._may_have_proof = is_complete or (self._may_have_proof and not self._writer.is_durable)
-        if self._replication.has_outdated_proof != (self._may_have_proof and not is_complete):
+        is_outdated = (self._may_have_proof and not is_complete) or self._unsaved_sources > 0
+        if self._replication.has_outdated_proof != is_outdated:
             self._replication.has_outdated_proof ^= True
             # The primary has ignored our acks meanwhile, and does not ask again.
             self._world.call_at(self._world.now_ms(), self._replication.links.acknowledge_stream)

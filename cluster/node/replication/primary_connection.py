@@ -357,12 +357,18 @@ class PrimaryConnection:
 
     def _run_effects(self) -> None:
         while self._machine.has_effects():
+            is_reported, is_ack_due = self._has_caught_up and self._was_up, False
             for effect in self._machine.take_effects():
                 if self.is_stopped:
                     return
-                self._execute(effect)
+                if is_reported or type(effect) is not AckDue:
+                    self._execute(effect)
+                else:
+                    is_ack_due = True
             if not (self._has_caught_up and self._was_up):
                 self._report_link()  # Before the ack that makes this replica count as in sync.
+            if is_ack_due and not self.is_stopped:
+                self._execute(AckDue())
         self._report_link()
 
     def _report_link(self) -> None:
