@@ -480,6 +480,7 @@ class ServerNode:
 
     def close_data_files(self, *, has_snapshot: bool) -> None:
         """Records for the next start whether the files have all data, and closes the AOF."""
+        self.before_reply()  # Closing it forgets an error of the last fsync, which some replies await.
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
         self.persistence.aof.stop()
