@@ -10,6 +10,8 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.engine.replica_progress import ReplicaProgress
 from starling.protocol.gossip.health import NodeHealth
 
+_CANNOT_STORE = (NodeHealth.AOF_FAILED, NodeHealth.DISK_STALLED)
+
 
 @dataclass(slots=True, kw_only=True)
 class InSyncChoice:
@@ -63,7 +65,7 @@ class InSyncChoice:
         """Returns the other members of the shard, without those whose AOF keeps them from joining the set."""
         members = self.core.members
         shard = (each for each in members.others if members.same_shard(each, members.me))
-        return [each for each in shard if each.health is not NodeHealth.AOF_FAILED]
+        return [each for each in shard if each.health not in _CANNOT_STORE]
 
     def _should_stop_waiting(self) -> bool:
         """Returns whether a new primary gives up waiting for as many synced replicas as are required: once

@@ -32,6 +32,7 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.identity import IdStatus
 from starling.protocol.gossip.messages import LastWrite, Message, PauseRequest
 
@@ -126,6 +127,7 @@ class NodeCoreHost:
             each.node_id for each in primary_side.replicas if each.is_online or stuck.needs_no_sync(each)
         ]
         fsynced = self._aof.synced_position()
+        is_stalled = self._server.health is NodeHealth.DISK_STALLED and self._server.stored.is_behind()
         return ReplicationStatus(
             offset=offset,
             link_up=replica_side.link_up,
@@ -138,7 +140,7 @@ class NodeCoreHost:
             online_replicas=tuple(ready),
             sync_failed=bool(replica_side.link.error) and not replica_side.link.is_comparing,
             fsynced=fsynced if fsynced.id else None,
-            awaits_acks=self._write_acks.holds_writes(),
+            awaits_acks=self._write_acks.holds_writes() and not is_stalled,
             is_migrating_keys=bool(self._server.in_transfer),
             indexes=self._server.search.builds.state(),
         )

@@ -35,6 +35,7 @@ from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import archiving, data_check
 from starling.protocol.data_state import DataState
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.history import OFFER_CAPABILITY, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
@@ -211,6 +212,8 @@ class ReplicaLinks:
         now_ms = self._host.world.now_ms()
         if self._primary_connection is not None:
             self._primary_connection.tick()
+        if self._is_held_back:
+            self._feed_all(b"")  # The disk may count as stalled by now.
         self._sync_sender.tick()
         self._data_check.tick()
         self._link_warnings.tick(now_ms)
@@ -316,9 +319,11 @@ class ReplicaLinks:
         """Returns the offset that follows what a replica may get now.
 
         If replies wait for its ack, it gets a write at once, so that its fsync overlaps with ours. Any other
-        replica never gets ahead of our disk, and so needs no full sync after we have crashed.
+        replica never gets ahead of our disk, and so needs no full sync after we have crashed. But a member
+        needs the whole stream to take over from a primary whose disk has stalled.
         """
-        is_awaited = self._write_acks.is_on and replica.node_id and self._replication.primary is None
+        is_urgent = self._write_acks.is_on or self._host.server.health is NodeHealth.DISK_STALLED
+        is_awaited = is_urgent and replica.node_id and self._replication.primary is None
         return 1 + (
             self._replication.offset if is_awaited or self._replication.aof_failed else self._stored.offset()
         )

@@ -8,7 +8,8 @@ a quick restart, and a replica has them built.
 
 Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
-  not apply to a stuck script, which has had its time, or to a disk that keeps the node from voting.
+  not apply to a stuck script or a stalled disk, which have had their time, or to a disk that keeps the node
+  from voting.
 - A replica is asked only if it is not sick, and it and a majority of the voters can fsync (disk_check.py). So
   nothing moves, and no client is paused, while all nodes are sick or about to be.
 - A node that was replaced while sick reports RECOVERING until it has been well for a probation period, which
@@ -49,6 +50,7 @@ AFTER_ELECTION_MS = 60_000
 INDEX_GRACE_MS = 2000
 """A shorter build disturbs clients less than a hand-over would."""
 _NEVER_MS = 1 << 62
+_HANGS = (NodeHealth.SCRIPT_STUCK, NodeHealth.DISK_STALLED)
 _REFUSES_WRITES = (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
 
@@ -97,7 +99,7 @@ class StepDown:
             self._last_sick_ms = now_ms
         elif now_ms - self._last_sick_ms >= max(self._probation_ms, TIMEOUT_MS):
             self._is_on_probation = self._has_asked = False
-        if me.is_replica or status.health is NodeHealth.SCRIPT_STUCK or self._is_config_stalled():
+        if me.is_replica or status.health in _HANGS or self._is_config_stalled():
             self._grace_ends_ms = 0
         if me.is_replica:
             self._next_ms = self._backoff_ms = 0
