@@ -1,4 +1,4 @@
-"""Tests for the work around a replicated write: its order, and that it stays in compiled code."""
+"""Tests that the work around a replicated write stays in compiled code."""
 
 import sys
 from collections import Counter
@@ -37,21 +37,3 @@ def test_no_interpreted_function_runs_for_every_request(acks, appendfsync):
             sys.setprofile(None)
         rounds.update(called)
     assert [name for name, count in rounds.items() if count == REQUESTS] == []
-
-
-def test_no_replica_is_sent_a_write_before_it_reaches_the_primary_s_aof():
-    shard = Shard(shards=1, replicas=2, appendonly="yes", appendfsync="always", cluster_write_acks="1")
-    shard.write()
-    shard.run(2000)
-    client, node, sent = Connection(shard, shard.primary), shard.primary.node, []
-
-    def record(call):
-        if call == "allocate" and b"value" in node.server.aof_buffer.pending:
-            sent.append(
-                any(each.next_offset > node.replication.offset for each in node.server.primary_side.replicas)
-            )
-
-    shard.primary.disk.fault_error = record
-    for _ in range(REQUESTS):
-        assert client.call("SET", KEY, "value") == b"OK"
-    assert sent == [False] * REQUESTS

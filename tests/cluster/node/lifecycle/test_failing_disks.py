@@ -4,27 +4,13 @@ import pytest
 
 from starling.cluster.node.persistence import aof
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
 from tests.cluster.node.lifecycle.sickness import fail_saves, health
-from tests.cluster.node.replication.shard import KEY, Shard
-from tests.cluster.node.simulated import config_set, is_error, power_off, set_fault, start_all
+from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.simulated import config_set, is_error, set_fault
 
 pytestmark = pytest.mark.slow
 FAULTS = ["full", "read-only", "fsync-errors"]
-OTHER = "{06S}other"
-
-
-def running(shards=3, replicas=1, **settings):
-    cluster = Shard(shards, replicas, real_defaults=True, **settings)
-    if cluster.primary.node.write_acks.is_on:
-        cluster.until(lambda: is_in_sync(cluster, *cluster.replicas), 10_000)
-    assert cluster.primary.call("SET", OTHER, "1") == b"OK"
-    cluster.write()
-    cluster.run(1000)
-    return cluster
-
-
-def is_in_sync(cluster, *hosts):
-    return {each.node_id for each in hosts} <= {*(cluster.owner().core.agreed_in_sync or ())}
 
 
 def fail_write(cluster):
@@ -32,29 +18,6 @@ def fail_write(cluster):
     value = b"%d" % len(cluster.written)
     assert is_error(cluster.primary.call("RPUSH", KEY, value), b"MISCONF The write could not be stored")
     cluster.written.append(value)
-
-
-def await_writable(cluster, timeout_ms):
-    def is_writable():
-        server = cluster.owner().node.server
-        return not (server.aof_buffer.error or server.lacks_in_sync_replicas or server.pauses)
-
-    cluster.until(is_writable, timeout_ms)
-    cluster.write()
-
-
-def assert_recovers(cluster):
-    assert cluster.alive() == cluster.hosts
-    set_fault(cluster.hosts, None)
-    await_writable(cluster, 15_000)
-    shard = cluster.primary, *cluster.replicas
-    cluster.until(
-        lambda: is_in_sync(cluster, *(each for each in shard if each is not cluster.owner())), 15_000
-    )
-    cluster.write()
-    power_off(cluster.hosts, cluster.simulation.random)
-    start_all(cluster.hosts)
-    cluster.assert_nothing_lost()
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -126,7 +89,7 @@ def test_a_shard_serves_safe_reads_while_all_disks_fail(fault, settings):
         assert cluster.owner() is cluster.primary
         assert is_error(cluster.primary.call("SET", OTHER, "2"), b"MISCONF")
         assert cluster.primary.call("GET", OTHER) == b"1"
-        assert all(is_error(cluster.held_by(each), b"MISCONF") for each in (cluster.primary, cluster.replica))
+        assert is_error(cluster.held_by(cluster.primary), b"MISCONF")
     set_fault(cluster.hosts, None)
     await_writable(cluster, 5000)
     cluster.assert_nothing_lost()

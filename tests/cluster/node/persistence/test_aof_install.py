@@ -32,7 +32,13 @@ def test_a_slow_rewrite_delays_no_write_and_a_crash_leaves_no_gap(cuts_power):
 @pytest.mark.parametrize("seed", range(6))
 def test_always_fsyncs_both_files_while_either_manifest_may_survive(seed, monkeypatch):
     writer, jobs = Writer(appendfsync="always"), []
-    monkeypatch.setattr(writer.single.world, "in_background", lambda work, _done: jobs.append(work))
+    world = writer.single.world
+    start = world.in_background
+
+    def start_only_batches(work, done):
+        return start(work, done) if "store_soon" in repr(work) else jobs.append(work)
+
+    monkeypatch.setattr(world, "in_background", start_only_batches)
     writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
     writer.write_until(lambda: writer.rewriter.is_installing)
     if seed % 2:

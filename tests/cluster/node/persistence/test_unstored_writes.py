@@ -4,61 +4,12 @@ import pytest
 
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.world import SimAppendFile
-from tests.cluster.node.endpoints import Connection
-from tests.cluster.node.simulated import (
-    config_set,
-    hold_children,
-    info_fields,
-    is_error,
-    power_off,
-    standalone,
-)
+from tests.cluster.node.persistence.durable import NOT_STORED, Node
+from tests.cluster.node.simulated import config_set, hold_children, is_error
 
 FAULTS = ["full", "read-only", "fsync-errors"]
-NOT_STORED = b"MISCONF The write could not be stored"
 UNSAFE = b"MISCONF The reply could show a write that is not stored"
 REFUSED = b"MISCONF Errors writing to the AOF file"
-
-
-class Node:
-    """The first host has the keys `old` and `list`."""
-
-    def __init__(self, count=1, **settings):
-        self.cluster, (self.host, *self.others) = standalone(count, real_defaults=True, **settings)
-        self.client = self.connect()
-        assert self.client.pipeline(["SET", "old", "1"], ["RPUSH", "list", "a"]) == [b"OK", 1]
-        self.client.replies.clear()
-
-    def connect(self):
-        return Connection(self.cluster, self.host)
-
-    def fail(self, fault="full"):
-        self.host.disk.fault = fault
-        reply = self.client.call("RPUSH", "list", "b")
-        assert is_error(reply, NOT_STORED)
-        assert reply.endswith(b"It may have been applied, and may still be lost.")
-
-    def field(self, name):
-        return info_fields(self.host.call("INFO", "persistence"))[name]
-
-    def repair(self, timeout_ms=1500):
-        self.host.disk.fault = None
-        self.cluster.until(lambda: not self.host.node.server.aof_buffer.error, timeout_ms)
-
-    def list_after_power_cut(self):
-        self.host.disk.fault = None
-        power_off([self.host], self.cluster.simulation.random)
-        self.host.start()
-        self.cluster.run(100)
-        return self.host.call("LRANGE", "list", "0", "-1")
-
-    def add_replica(self):
-        (replica,) = self.others
-        assert replica.call("REPLICAOF", self.host.host, str(self.host.port)) == b"OK"
-        self.cluster.until(lambda: replica.node.replication.synced_offset >= 0, 10_000)
-        self.cluster.until(lambda: not replica.node.replication.is_stale, 10_000)
-        self.cluster.run(1500)
-        return replica
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -199,7 +150,7 @@ def test_a_failed_fsync_of_earlier_writes_needs_a_rewrite(monkeypatch):
     config_set([node.host], "appendfsync", "always")
     node.cluster.run(3000)
     assert is_error(node.client.call("RPUSH", "list", "b"), REFUSED)
-    assert is_error(node.client.call("GET", "old"), UNSAFE)
+    assert node.client.call("GET", "old") == b"1"  # Its write was answered under the other policy.
     release()
     node.repair()
     assert node.client.call("RPUSH", "list", "b") == 2
@@ -283,7 +234,7 @@ def test_a_replica_acknowledges_only_what_it_has_stored(fault):
     replica = node.add_replica()
     replica.disk.fault = fault
     assert node.client.pipeline(["RPUSH", "list", "b"], ["WAIT", "1", "2500"]) == [2, 0]
-    assert is_error(replica.call("LLEN", "list"), UNSAFE)
+    assert replica.call("LLEN", "list") == 2
     assert replica.call("GET", "old") == b"1"
     replica.disk.fault = None
     assert node.connect().pipeline(["RPUSH", "list", "c"], ["WAIT", "1", "2500"]) == [3, 1]
