@@ -1,5 +1,7 @@
 """Starts simulated nodes, inspects them and injects faults."""
 
+from greenlet import getcurrent
+
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.lib.client.connection import parse_fields
 from starling.tools.sim.nodes.cluster import SimCluster
@@ -106,4 +108,26 @@ def hold_children(host):
             child.resume_reading()
 
     host.world.fork_save = fork_paused
+    return release
+
+
+def hold_batches(host):
+    """Delays the writes of `appendfsync always`, but no other use of the disk. Returns a function that ends
+    the delay.
+    """
+    world, threads = host.world, set()
+    in_background, is_delayed = world.in_background, world._is_delayed
+
+    def start(work, done):
+        def marked():
+            threads.add(getcurrent())
+            work()
+
+        return in_background(marked if "store_soon" in repr(work) else work, done)
+
+    def release():
+        del world.in_background, world._is_delayed
+
+    world.in_background = start
+    world._is_delayed = lambda thread: thread in threads or is_delayed(thread)
     return release

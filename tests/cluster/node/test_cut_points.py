@@ -10,6 +10,7 @@ import pytest
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.disk import SimDisk
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.shard import AOF, KEY
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.shared.cluster import Sharing, user
@@ -113,6 +114,23 @@ def test_an_aof_rewrite(policy):
     synced = 3 if policy == "no" else len(acked)
     for count in images.restarts(cluster):
         assert_has(host, acked, count)
+
+
+def test_a_rewrite_among_overlapping_batches():
+    cluster, host = standalone(**AOF)
+    host.disk.fault, host.disk.slow_ms, host.disk.rewrite_ms = "slow", 20, 10
+    writer, sent = Connection(cluster, host), []
+    images = Images(host, lambda: len(writer.replies))
+    while len(sent) < 5 or host.node.persistence.aof_rewriter.is_running:
+        sent.append(b"%d" % len(sent))
+        writer.send("RPUSH", KEY, sent[-1])
+        if len(sent) == 3:
+            cluster.send(host.host, "BGREWRITEAOF")
+        cluster.simulation.run_for(13)
+    cluster.simulation.run_for(100)
+    assert writer.replies == list(range(1, len(sent) + 1))
+    for count in images.restarts(cluster):
+        assert_has(host, sent, count)
 
 
 def test_enabling_the_aof():
