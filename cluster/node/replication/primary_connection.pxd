@@ -30,6 +30,9 @@ cdef class PrimaryConnection:
     cdef dict __dict__
 
     cpdef _take(self, object data)
+    @cython.locals(is_streaming=cython.bint)
+    cdef _pause_if_full(self)
+    @cython.locals(is_reported=cython.bint, is_ack_due=cython.bint)
     cdef _run_effects(self)
     @cython.locals(is_up=cython.bint, is_news=cython.bint)
     cdef _report_link(self)

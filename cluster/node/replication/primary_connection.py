@@ -248,7 +248,10 @@ class PrimaryConnection:
     def disk_advanced(self) -> None:
         if self._owes_ack:
             self.acknowledge()
-        is_streaming = self._buffer is None and self._receiver is None
+        self._pause_if_full()
+
+    def _pause_if_full(self) -> None:
+        is_streaming = self._was_up and self._buffer is None and self._receiver is None
         if self._awaits_disk != self._stored.is_full and self._link is not None and is_streaming:
             self._awaits_disk = self._stored.is_full
             (self._link.pause_reading if self._awaits_disk else self._link.resume_reading)()
@@ -305,6 +308,8 @@ class PrimaryConnection:
         self._machine.received(self._clock.monotonic_ms(), data)
         self._run_effects()
         self._after_requests()
+        if self._stored.is_full:
+            self._pause_if_full()  # The buffer may have filled up before this link carried the stream.
         if self._replication.unrecorded:
             self._host.persistence.aof.annotations.take_stream()
         if self._publications.held:

@@ -145,18 +145,23 @@ def test_writes_are_postponed_while_too_many_wait(monkeypatch):
     assert node.host.call("STRLEN", "big") == 200_000
 
 
-def test_a_replica_stops_reading_while_too_many_writes_wait(monkeypatch):
+@pytest.mark.parametrize("event", ["PING", "CLIENT KILL TYPE master", "CLIENT PAUSE 300"])
+def test_a_replica_stops_reading_while_too_many_writes_wait(event, monkeypatch):
     monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 20_000)
     node = Node(2, repl_diskless_sync_delay="0")
     replica = node.add_replica()
     replica.disk.fault = "hanging"
     assert all(len(each.replies) == 10 for each in flood(node))
+    size_bytes = len(replica.node.server.aof_buffer.pending)
+    assert size_bytes < 45_000
+    replica.call(*event.split())
     node.cluster.run(2000)
-    assert len(replica.node.server.aof_buffer.pending) < 45_000
+    flood(node)
+    assert len(replica.node.server.aof_buffer.pending) == size_bytes
     assert 0 < replica.call("STRLEN", "big") < 200_000
     replica.disk.fault = None
-    assert node.client.pipeline(["SET", "k", "v"], ["WAIT", "1", "500"]) == [b"OK", 1]
-    assert replica.call("STRLEN", "big") == 200_000
+    assert node.client.pipeline(["SET", "k", "v"], ["WAIT", "1", "1500"]) == [b"OK", 1]
+    assert replica.call("STRLEN", "big") == 400_000
     assert node.host.node.server.primary_side.full_syncs == 1
 
 
