@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.resp.large_bulks cimport has_large
-from starling.protocol.resp.primitives cimport add_bytes, encode_command
+from starling.protocol.resp.primitives cimport encode_command
 from starling.protocol.reused_lists cimport drop_all
 
 cdef int _AOF, _REPLICAS, _OBSERVER

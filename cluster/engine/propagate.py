@@ -15,7 +15,7 @@ from collections.abc import Callable
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol.resp.large_bulks import command_pieces, has_large
-from starling.protocol.resp.primitives import add_bytes, encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.reused_lists import drop_all
 
 _MULTI = encode_command([b"MULTI"])
@@ -169,9 +169,8 @@ class Propagation:
         self._feed(pieces[0], database, targets)
         for piece in pieces[1:]:
             self._feed(piece, database, targets & _REPLICAS)
-            # The AOF buffer's feed() could put a timestamp inside the command.
             if targets & _AOF and self._aof_buffer.is_open:
-                add_bytes(self._aof_buffer.pending, piece)
+                self._aof_buffer.extend(piece)
 
     def _feed(self, data: bytes, database: int, targets: int) -> None:
         if targets & _REPLICAS:

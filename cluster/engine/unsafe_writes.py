@@ -94,7 +94,7 @@ class UnsafeWrites(WriteList):
         self.count += 1
         self.latest.offset = self._replication.data_offset
         if self._stored.is_awaited():
-            self.latest.aof_bytes = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
+            self.latest.aof_bytes = self._aof_buffer.data_end_bytes
 
     def _add_key(self, key: bytes) -> None:
         before = len(self._keys)

@@ -27,6 +27,8 @@ class AofBuffer:
         self.pending = bytearray()
         self.taken_bytes = 0
         self.synced_bytes = self.storing_bytes = 0
+        self.data_end_bytes = 0
+        """The position after the last write. Only annotations follow it."""
         self.gaps = 0
         """Counts the faults after which the files may lack writes. Only a rewrite restores those."""
         self._clock = clock
@@ -63,4 +65,9 @@ class AofBuffer:
         if database != self._database:
             self._database = database
             self.pending += encode_command([b"SELECT", b"%d" % database])
+        self.extend(data)
+
+    def extend(self, data: bytes) -> None:
+        """Continues a write, inside which feed() could put a timestamp."""
         add_bytes(self.pending, data)
+        self.data_end_bytes = self.taken_bytes + len(self.pending)

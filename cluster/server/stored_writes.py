@@ -40,6 +40,9 @@ class StoredWrites:
         self._follow_data()
         if not self.is_behind():
             self._offset = self._replication.applied_offset()
+        elif self._aof_buffer.data_end_bytes <= self.end_bytes and self._replication.primary is None:
+            # The loaded data stays readable after a restart on a disk that takes no annotation.
+            self._offset = max(self._offset, self._replication.data_offset)
         return self._offset
 
     def advance(self, end_bytes: int, offset: int) -> None:
