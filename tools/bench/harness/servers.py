@@ -225,7 +225,9 @@ class BenchCluster:
 
 
 @contextmanager
-def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[BenchCluster]:
+def cluster(
+    program: Program, replicas: int, node_timeout_ms: int, **directives: str
+) -> Iterator[BenchCluster]:
     """Runs a cluster of three primaries with `replicas` replicas each, as `starling up` does. A test
     cluster would distort the times, because its nodes talk through a proxy.
     """
@@ -235,6 +237,7 @@ def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[B
         "cluster-node-timeout": str(node_timeout_ms),
         "shutdown-on-sigterm": "default",
         "repl-diskless-sync-delay": "0",
+        **directives,
     }
     with server_folder() as folder:
         layout = Layout(free_port(3 * (replicas + 1)), 3, replicas, options)

@@ -31,7 +31,7 @@ from starling.tools.bench.sections.replica_cost import run_replica_cost
 from starling.tools.bench.sections.restarts import run_restarts
 from starling.tools.bench.sections.routing import run_routing
 from starling.tools.bench.sections.scripts import run_scripts
-from starling.tools.bench.sections.slots import run_slots
+from starling.tools.bench.sections.slots import run_durable_reshard, run_slots
 from starling.tools.bench.sections.snapshots import run_snapshots
 from starling.tools.bench.sections.startup import run_startup
 from starling.tools.bench.sections.write_acks import run_write_acks
@@ -70,7 +70,10 @@ SECTIONS = {
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
     "hangs": Section("A hung primary among 20 nodes", run_hangs, 600, is_optional=True),
     "rebalance": Section("redis-cli's rebalance on 20 nodes", run_rebalance, 900, is_optional=True),
+    "reshard": Section(
+        "starling reshard with fsync on every write", run_durable_reshard, 300, is_optional=True
+    ),
     "archive": Section("The archive", run_archive, 600, is_optional=True),
 }
-PUBLISHED = ("routing", "hangs", "rebalance")
+PUBLISHED = ("routing", "hangs", "rebalance", "reshard")
 """The optional sections that the page shows in full, and that `--write` therefore runs by default."""

@@ -22,10 +22,11 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.check import check
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.migration import plan as plans
-from starling.tools.lib.migration.move import move_slots
+from starling.tools.lib.migration.move import Method, move_slots
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 SLOTS = 200
+DURABLE_SLOTS = 1000
 KEYS = 100_000
 NODE_TIMEOUT_MS = 15_000
 
@@ -40,19 +41,34 @@ def run_slots(plan: Plan) -> Rows:
                 for each in clusters:
                     _fill(each)
             for tool, move in (("redis-cli", _by_redis_cli), ("starling reshard", _by_starling)):
-                yield from run_rounds(plan, clusters, partial(_read, f"{content}, {tool}", move))
+                yield from run_rounds(plan, clusters, partial(_read, f"{content}, {tool}", move, SLOTS))
 
 
-Move = Callable[[Cluster, Member, Member], None]
+def run_durable_reshard(plan: Plan) -> Rows:
+    """Measures `starling reshard` with an fsync on every write, key by key and with its default method.
+
+    There are no replicas, because only Starling would wait for them.
+    """
+    start = partial(cluster, appendonly="yes", appendfsync="always")
+    with side_by_side(start(each, 0, NODE_TIMEOUT_MS) for each in plan.programs) as clusters:
+        for each in clusters:
+            _fill(each)
+        for method in (Method.KEYS, Method.AUTO):
+            title = f"slots with {KEYS // 16384} small keys each, --method {method}"
+            move = partial(_by_starling, method=method)
+            yield from run_rounds(plan, clusters, partial(_read, title, move, DURABLE_SLOTS))
 
 
-def _read(title: str, move: Move, nodes: BenchCluster) -> list[Reading]:
+Move = Callable[[Cluster, Member, Member, int], None]
+
+
+def _read(title: str, move: Move, count: int, nodes: BenchCluster) -> list[Reading]:
     wait_until("all nodes to agree about the last move", lambda: _problem(nodes), WAIT_TIMEOUT_S)
     with _topology(nodes) as topology:
         source, *_, target = sorted(topology.primaries, key=lambda member: -len(member.slots))
         began_s = time.monotonic()
-        move(topology, source, target)
-        return [Reading(title, SLOTS / (time.monotonic() - began_s))]
+        move(topology, source, target, count)
+        return [Reading(title, count / (time.monotonic() - began_s))]
 
 
 def _topology(nodes: BenchCluster) -> closing[Cluster]:
@@ -65,9 +81,9 @@ def _problem(nodes: BenchCluster) -> str:
     return "" if health.is_healthy else "; ".join(health.lines())
 
 
-def _by_redis_cli(topology: Cluster, source: Member, target: Member) -> None:
+def _by_redis_cli(topology: Cluster, source: Member, target: Member, count: int) -> None:
     where = f"{topology.entry[0]}:{topology.entry[1]}"
-    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
+    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(count)]
     redis_cli_cluster("reshard", where, *args)
 
 
@@ -83,9 +99,11 @@ def redis_cli_cluster(*args: str, timeout_s: float = TIMEOUT_S) -> None:
         raise AdminError(f"redis-cli --cluster {args[0]} failed: {(done.stdout + done.stderr)[-300:]}")
 
 
-def _by_starling(topology: Cluster, source: Member, target: Member) -> None:
-    moving = plans.take({source.id: source.slots}, target.id, SLOTS)
-    move_slots(topology, moving, SilentProgress())
+def _by_starling(
+    topology: Cluster, source: Member, target: Member, count: int, method: Method = Method.KEYS
+) -> None:
+    moving = plans.take({source.id: source.slots}, target.id, count)
+    move_slots(topology, moving, SilentProgress(), method=method)
 
 
 def _fill(nodes: BenchCluster) -> None:

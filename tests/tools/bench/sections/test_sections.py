@@ -111,6 +111,14 @@ def test_each_tool_moves_slots_without_and_with_keys(plan: Plan, monkeypatch: py
     assert all((row.value(REFERENCE) or 0) > 0 for row in rows)
 
 
+@pytest.mark.e2e
+def test_both_methods_move_slots_with_fsyncs(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(slots, "DURABLE_SLOTS", 5)
+    monkeypatch.setattr(slots, "KEYS", 16384)
+    rows = slots.run_durable_reshard(plan)
+    assert [row.title.split()[-1] for row in rows if row.value(REFERENCE)] == ["keys", "auto"]
+
+
 @pytest.mark.slow
 def test_startup_time_and_cpu_time_are_measured(plan: Plan) -> None:
     (row,) = run_startup(plan)
