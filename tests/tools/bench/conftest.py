@@ -5,6 +5,7 @@ installed.
 from __future__ import annotations
 
 import shutil
+import sys
 from collections.abc import Sequence
 from typing import Any
 
@@ -23,6 +24,7 @@ REDIS_STAND_IN = Program(REFERENCE, NODE_COMMAND)
 needs_redis_benchmark = pytest.mark.skipif(
     shutil.which("redis-benchmark") is None, reason="needs redis-benchmark"
 )
+needs_cc = pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and cc")
 
 
 @pytest.fixture

@@ -41,7 +41,9 @@ class Machine:
 def deployment(
     program: Program, timeout_ms: int, *overrides: str, is_durable: bool
 ) -> Iterator[list[Machine]]:
-    """Yields three machines with AOFs, the primary's first, once they are ready for a failover."""
+    """Yields three machines, the primary's first, once they are ready for a failover. They have AOFs, unless
+    `overrides` turns them off.
+    """
     first = free_port(9)
     server = replace(program, command=(*_IGNORING_SIGXFSZ, *program.command))
     sentinel = replace(program, command=(*_AS_SENTINEL, *program.command))
@@ -93,7 +95,10 @@ def _missing(machines: Sequence[Machine]) -> str:
             if "slaves=2,sentinels=3" not in summary:
                 return f"the Sentinel at port {machine.sentinel_port} reports {summary}"
         with closing(Client((HOST, machines[0].primary_port()))) as primary:
-            _, (_, saved) = primary.call_all([("SET", "before", "fault"), ("WAITAOF", 1, 2, 2000)])
+            primary.call("SET", "before", "fault")
+            if info(primary, "persistence")["aof_enabled"] == "0":
+                return "" if primary.call("WAIT", 2, 2000) == 2 else "a replica is not in sync"
+            _, saved = primary.call("WAITAOF", 1, 2, 2000)
     except AdminError as error:
         return str(error)
     return "" if saved == 2 else "a replica has no AOF yet"

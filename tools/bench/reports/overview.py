@@ -17,7 +17,7 @@ from starling.tools.bench.reports.workload_report import command_mean, headlines
 from starling.tools.bench.workloads.catalog import WORKLOADS
 from starling.tools.bench.workloads.sharded_search import NODES, costs_by_query
 
-_DIRECT = "deployed:(?!relayed).*"
+_DIRECT = "deployed:(async|acks|always|always-acks):.*"
 _SUMMARIES = {
     "Three nodes with an AOF, without pipelining": (
         ("Throughput overall", "deployed", f"{_DIRECT}:rate"),
@@ -25,6 +25,7 @@ _SUMMARIES = {
         ("Throughput with write acks", "deployed", "deployed:acks:.*:rate"),
         ("Throughput with fsync on every write", "deployed", "deployed:always:.*:rate"),
         ("Throughput with write acks and fsync on every write", "deployed", "deployed:always-acks:.*:rate"),
+        ("Throughput with write acks and fsyncs of 1 ms", "deployed", "deployed:slow-disk:.*:rate"),
         ("p99 latency", "deployed", f"{_DIRECT}:p99"),
         ("CPU time of all three nodes", "deployed", f"{_DIRECT}:cpu"),
         ("CPU time of the primary", "deployed", f"{_DIRECT}:primary-cpu"),
@@ -71,6 +72,11 @@ _REMARKS = {
 """The headline figures that do not compare Starling with another server."""
 _SIZING = {
     "Throughput of three nodes": ("deployed", r"deployed:(async|acks):set:\d+:rate"),
+    "Throughput with the default durability": ("deployed", r"deployed:(always-acks|slow-disk):set:\d+:rate"),
+    "One reader of another key, beside the writers": (
+        "deployed",
+        "deployed:(always-acks|slow-disk):.*:reads",
+    ),
     "Growth of a primary's AOF per write": ("deployed", ".*aof-size"),
     "Indexes, per document": ("search", ".*(build|memory):25k"),
     "Fixed costs of a node": ("empty", ".*:(start|memory|idle)"),

@@ -15,7 +15,14 @@ from starling.tools.bench.harness.results import Row, matches
 from starling.tools.bench.harness.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.reports.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
-from starling.tools.bench.workloads.deployed import AOF_SIZE, MODES, RELAYED, STANDALONE_AOF_SIZE
+from starling.tools.bench.workloads.deployed import (
+    AOF_SIZE,
+    CLUSTER_PORT,
+    MODES,
+    RELAYED,
+    SLOW_DISK,
+    STANDALONE_AOF_SIZE,
+)
 from starling.tools.bench.workloads.documents import COUNTER, TENFOLD
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
@@ -34,6 +41,9 @@ _MONITORED = "wait:monitored:p99"
 _CONNECTION = "production:short-connections:get"
 _ADMIN_TARGETS = {"info": 0.5, "cluster-slots": 0.5, "cluster-shards": 0.5}
 """The rows that are not data commands, with the lowest acceptable speed of each."""
+_SLOW_DISK_TARGETS = {"1": 1.8, "8": 1.8, "50": 2.0}
+"""The lowest acceptable ratio of SET's rate, by the number of clients."""
+_DURABLE_APPLICATION = r"deployed:always-acks:(?!set:|get:).*:\d+:rate"
 _TARGET_COLUMNS = ("", "result", "target", "")
 
 
@@ -68,11 +78,10 @@ def headlines(results: Results) -> list[Headline]:
     """Returns the figures that sum up the rows that were measured."""
     found = list(_peer_headlines(results))
     for each in _peer_headlines({name: list(map(_against_baseline, rows)) for name, rows in results.items()}):
-        if each.id.endswith("-mean"):
-            limits = (1 - _REGRESSION, None) if each.at_least else (None, 1 + _REGRESSION)
-            found.append(
-                Headline(f"baseline-{each.id}", f"{each.id} against the baseline", each.value, *limits)
-            )
+        if each.id.endswith("-mean") or each.id == "deployed-worst":
+            at_least, at_most = (1 - _REGRESSION, None) if each.at_least else (None, 1 + _REGRESSION)
+            title = f"{each.id} against the baseline"
+            found.append(Headline(f"baseline-{each.id}", title, each.value, at_least, at_most, each.row))
     return found
 
 
@@ -85,6 +94,7 @@ def _against_baseline(row: Row) -> Row:
 def _peer_headlines(results: Results) -> Iterator[Headline]:
     rows = defaultdict(tuple, results)
     yield from _deployed_headlines(rows["deployed"])
+    yield from _durable_headlines(rows["deployed"])
     yield from _command_headlines(_ratios(rows["commands"]))
     for name, target in (("mixes", 1.0), ("lua", 0.7)):
         yield from (Headline(row, f"speed, {row}", each, target) for row, each in _ratios(rows[name]).items())
@@ -217,7 +227,8 @@ def _highest(name: str, title: str, values: dict[str, float], at_most: float | N
 
 
 def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
-    direct = {row: each for row, each in _ratios(rows).items() if RELAYED not in row}
+    left_out = re.compile(f"{RELAYED}|{CLUSTER_PORT}|{SLOW_DISK}")
+    direct = {row: each for row, each in _ratios(rows).items() if not left_out.search(row)}
     if rates := {row: each for row, each in direct.items() if row.endswith(":rate")}:
         title = f"rate as deployed, geometric mean of {len(rates)} rows"
         yield Headline("deployed-mean", title, geometric_mean(rates.values()), 1.0)
@@ -239,6 +250,23 @@ def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
         yield Headline(
             "deployed-relayed", "rate at a replica's port / at the primary's", geometric_mean(shares)
         )
+
+
+def _durable_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    """Yields the figures of the default durability."""
+    ratios = _ratios(rows)
+    for row, ratio in ratios.items():
+        if matches(row, f"*{SLOW_DISK}:*:rate"):
+            yield Headline(row, row, ratio, _SLOW_DISK_TARGETS[row.split(":")[3]])
+    for row, share in _values(rows, STARLING.name).items():
+        if row.endswith(":read-share"):
+            yield Headline(row, row, share, 0.5 if SLOW_DISK in row else None)
+    if rates := {row: each for row, each in ratios.items() if re.fullmatch(_DURABLE_APPLICATION, row)}:
+        worst = min(rates, key=rates.__getitem__)
+        yield Headline("durable-worst", "durable applications, worst", rates[worst], 0.9, row=worst)
+    if concurrent := [each for row, each in rates.items() if ":1:" not in row]:
+        title = f"durable applications, 8 and 50 clients, mean of {len(concurrent)} rows"
+        yield Headline("durable-mean", title, geometric_mean(concurrent), 1.5)
 
 
 def command_mean(ratios: Mapping[str, float]) -> float:

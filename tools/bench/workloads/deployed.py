@@ -1,7 +1,8 @@
 """Measures the recommended deployment: a primary and two replicas with AOFs, and no pipelining.
 
-`deployed:MODE:WORKLOAD:CLIENTS` has four rows: `rate`, `p99`, and the CPU time per request of all three nodes
-(`cpu`) and of the primary (`primary-cpu`). The last one limits nodes that have cores of their own.
+`deployed:MODE:WORKLOAD:CLIENTS` has five rows: `rate`, `p99`, and the CPU time per request of all three nodes
+(`cpu`), of the primary (`primary-cpu`) and of the clients (`client-cpu`). The primary's limits nodes that
+have cores of their own. With the default durability, `set:8` also has the READER_FIGURES.
 `deployed:aof-size` is the growth of the primary's AOF per write, and `deployed:standalone-aof-size` the same
 outside cluster mode.
 """
@@ -10,8 +11,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from enum import Enum, auto
 from itertools import groupby, product
 from pathlib import Path
 from statistics import mean
@@ -22,7 +24,7 @@ from hiredis import pack_command
 from starling.cluster.node.os.system import pin_process, pinned_to, usable_cores
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.bench.harness.deployments import deployment
-from starling.tools.bench.harness.results import PER_SECOND, Plan, Rows, row_of
+from starling.tools.bench.harness.results import PER_SECOND, TIMES, Plan, Rows, row_of
 from starling.tools.bench.harness.servers import (
     LOAD_CORE,
     SERVER_CORE,
@@ -33,50 +35,88 @@ from starling.tools.bench.harness.servers import (
     running,
     start_replica,
 )
+from starling.tools.bench.harness.slow_disk import with_slow_disks
 from starling.tools.bench.workloads.cases import Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import prepared
 from starling.tools.bench.workloads.datasets import Dataset, Request
+from starling.tools.bench.workloads.instructions import CACHE_CONF
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.targets import DEFAULT_NODE_TIMEOUT_MS, Target, load
 from starling.tools.bench.workloads.unpipelined import Operation, play
+from starling.tools.lib.client.connection import ServerError
 
 CLIENTS = (1, 8, 50)
-FIGURES = {"rate": PER_SECOND, "p99": " ms", "cpu": " us CPU", "primary-cpu": " us CPU"}
-RELAYED = "relayed-"
+FIGURES = {"rate": PER_SECOND, "p99": " ms"} | dict.fromkeys(("cpu", "primary-cpu", "client-cpu"), " us CPU")
+READER_FIGURES = dict.fromkeys(("writes", "reads", "idle-reads"), PER_SECOND) | {"read-share": TIMES}
+"""The rates of the writers, of one reader beside them and alone, and `reads` / `idle-reads`."""
+RELAYED, CLUSTER_PORT, SLOW_DISK = "relayed-", "cluster-port-", "slow-disk"
 AOF_SIZE = "deployed:aof-size"
 STANDALONE_AOF_SIZE = "deployed:standalone-aof-size"
 _AOF_WRITES = 10_000
 _DURATION_FACTOR = 5
 """A round lasts this many times as long as a command is measured."""
 _WARM_UP_OPERATIONS = 200
+_WRITERS = 8
+_IDLE_READS = 2000
 _STRINGS = Dataset("string", 10_000, value_bytes=(100, 100))
 _SET = Case("set", data=_STRINGS, mix=((1, "SET $key $new"),))
 _GET = Case("get", data=_STRINGS, mix=((1, "GET $key"),))
 _CASES = (_SET, _GET, *MIXES)
 _WAIT = encode_command([b"WAIT", b"2", b"0"])
+_SET_AND_WAIT_BYTES = len(b"+OK\r\n:2\r\n")
+_READ = Chunk(encode_command([b"GET", b"last"]), 1)
+"""Reads a key that only catch_up() writes."""
+
+
+class Servers(Enum):
+    """How the three nodes are started."""
+
+    ASYNC = auto()
+    ACKS = auto()
+    """Starling has `cluster-write-acks 1`, which awaits both replicas."""
+    DEFAULTS = auto()
+    """Starling has its default durability."""
+    SLOW_DISK = auto()
+    """As DEFAULTS, but each fsync takes 1 ms."""
+    CACHE = auto()
+    """They have the settings of deploy/cache.conf."""
+
+    @property
+    def has_defaults(self) -> bool:
+        return self in (Servers.DEFAULTS, Servers.SLOW_DISK)
+
+    @property
+    def has_acks(self) -> bool:
+        """Whether a write waits for the replicas. The peers then get WAIT 2."""
+        return self is Servers.ACKS or self.has_defaults
 
 
 @dataclass(frozen=True)
 class Mode:
-    """The durability settings, and the port that the clients use."""
+    """The durability settings, and the port that the clients use.
+
+    Starling's clients connect to the primary's standalone-port, unless the name begins with RELAYED (that of
+    a replica) or CLUSTER_PORT. The peers have only one port and no relay, so theirs stay at the primary.
+    """
 
     name: str
+    servers: Servers
+    appendfsync: str
     cases: Sequence[Case] = _CASES
-    has_acks: bool = False
-    """Starling has `cluster-write-acks 1`, which awaits both replicas. The peers get WAIT 2."""
-    appendfsync: str = "everysec"
-    is_relayed: bool = False
-    """Starling's clients connect to a replica. The peers have no relay, so theirs stay at the primary."""
 
 
 MODES = (
-    Mode("async"),
-    Mode("acks", has_acks=True),
-    Mode("always", appendfsync="always"),
-    Mode("always-acks", (_SET,), has_acks=True, appendfsync="always"),
-    Mode(f"{RELAYED}async", (_SET, _GET), is_relayed=True),
-    Mode(f"{RELAYED}acks", (_SET, _GET), has_acks=True, is_relayed=True),
+    Mode("async", Servers.ASYNC, "everysec"),
+    Mode("acks", Servers.ACKS, "everysec"),
+    Mode("always", Servers.ASYNC, "always"),
+    Mode("always-acks", Servers.DEFAULTS, "always"),
+    Mode(SLOW_DISK, Servers.SLOW_DISK, "always", (_SET,)),
+    Mode("cache-conf", Servers.CACHE, "always"),  # The file has no AOF, and leaves this at its default.
+    Mode(f"{CLUSTER_PORT}always-acks", Servers.DEFAULTS, "always", (_SET,)),
+    Mode(f"{CLUSTER_PORT}{SLOW_DISK}", Servers.SLOW_DISK, "always", (_SET,)),
+    Mode(f"{RELAYED}async", Servers.ASYNC, "everysec", (_SET, _GET)),
+    Mode(f"{RELAYED}acks", Servers.ACKS, "everysec", (_SET, _GET)),
 )
 
 
@@ -84,29 +124,40 @@ class _Setting(NamedTuple):
     case: Case
     mode: Mode
     clients: int
+    has_reader: bool = False
 
-    def row_ids(self) -> list[str]:
-        workload = self.case.id.removeprefix("mix:")
-        return [f"deployed:{self.mode.name}:{workload}:{self.clients}:{figure}" for figure in FIGURES]
+    def units(self) -> dict[str, str]:
+        """Returns the unit of each row, by ID."""
+        prefix = f"deployed:{self.mode.name}:{self.case.id.removeprefix('mix:')}:{self.clients}"
+        figures = READER_FIGURES if self.has_reader else FIGURES
+        return {f"{prefix}:{figure}": unit for figure, unit in figures.items()}
 
 
 _SETTINGS = [
-    _Setting(case, mode, count) for case, mode, count in product(_CASES, MODES, CLIENTS) if case in mode.cases
+    _Setting(case, mode, count, has_reader)
+    for case, mode, has_reader, count in product(_CASES, MODES, (False, True), CLIENTS)
+    if case in mode.cases
+    and (not has_reader or (mode.servers.has_defaults and case is _SET and count == _WRITERS))
 ]
 
 
 class _Shard:
     """The three nodes of one program."""
 
-    def __init__(self, program: Program, stack: ExitStack, *, has_acks: bool) -> None:
+    def __init__(self, program: Program, stack: ExitStack, servers: Servers) -> None:
         self.program = program
+        directives = CACHE_CONF.directives_of(program) if servers is Servers.CACHE else {}
+        options = [part for name, value in directives.items() for part in (f"--{name}", value)]
         self._machines = stack.enter_context(
-            deployment(program, DEFAULT_NODE_TIMEOUT_MS, is_durable=has_acks)
+            deployment(program, DEFAULT_NODE_TIMEOUT_MS, *options, is_durable=servers.has_acks)
         )
         self.admins = [each.nodes[0].admin for each in self._machines]
         self.primary = Target(RunningServer(program, self._machines[0].port, self.admins[0]), stack)
         # A fork would slow down whichever program is measured next.
         self.configure("save", "", "auto-aof-rewrite-percentage", "0")
+        if servers.has_defaults and program.is_starling:
+            with suppress(ServerError):  # Release 1.4 lacks this value, and keeps 1.
+                self.configure("cluster-write-acks", "auto")
         spare = sorted(usable_cores() - {SERVER_CORE, LOAD_CORE}) or [LOAD_CORE]
         for machine, core in zip(self._machines, (SERVER_CORE, spare[0], spare[-1]), strict=True):
             pin_process(machine.nodes[0].pid, core)
@@ -116,13 +167,24 @@ class _Shard:
             admin.call("CONFIG", "SET", *settings)
 
     def read(self, setting: _Setting, operations: Sequence[Operation]) -> tuple[float, ...]:
-        """Returns the FIGURES."""
-        machine = self._machines[setting.mode.is_relayed and self.program.is_starling]
-        before_s = self.catch_up()
-        seconds, waits_s = play(machine.port, setting.clients, operations)
+        """Returns the FIGURES, or the READER_FIGURES."""
+        port, before_s = self._port(setting.mode), self.catch_up()
+        # A peer sends the two replies separately, and a second read would make its clients more expensive.
+        has_wait = setting.mode.servers.has_acks and not self.program.is_starling
+        reply_bytes = _SET_AND_WAIT_BYTES if has_wait and setting.case is _SET else 1
+        if setting.has_reader:
+            idle = _IDLE_READS / play(port, 1, [[_READ] * _IDLE_READS]).seconds
+            seconds, _, waits_s, reads = play(port, setting.clients, operations, _READ, reply_bytes)
+            return len(waits_s) / seconds, reads / seconds, idle, reads / seconds / idle
+        seconds, clients_s, waits_s, _ = play(port, setting.clients, operations, None, reply_bytes)
         count = len(waits_s)
-        spent_us = [(end - start) / count * 1e6 for start, end in zip(before_s, self.catch_up(), strict=True)]
-        return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, sum(spent_us), spent_us[0]
+        spent_s = [end - start for start, end in zip(before_s, self.catch_up(), strict=True)]
+        costs_us = (each / count * 1e6 for each in (sum(spent_s), spent_s[0], clients_s))
+        return count / seconds, sorted(waits_s)[count * 99 // 100] * 1e3, *costs_us
+
+    def _port(self, mode: Mode) -> int:
+        machine = self._machines[mode.name.startswith(RELAYED) and self.program.is_starling]
+        return machine.nodes[0].port if mode.name.startswith(CLUSTER_PORT) else machine.port
 
     def catch_up(self) -> list[float]:
         """Waits until the replicas have applied every write, and returns the CPU seconds of each node."""
@@ -132,18 +194,16 @@ class _Shard:
 
 
 def deployed_ids() -> list[str]:
-    return [*(row_id for setting in _SETTINGS for row_id in setting.row_ids()), AOF_SIZE, STANDALONE_AOF_SIZE]
+    return [*(row_id for setting in _SETTINGS for row_id in setting.units()), AOF_SIZE, STANDALONE_AOF_SIZE]
 
 
 def run_deployed(plan: Plan) -> Rows:
-    """Measures the selected rows, first without write acks and then on new servers with them."""
-    selected = [each for each in _SETTINGS if any(map(plan.selects, each.row_ids()))]
-    for has_acks in sorted({each.mode.has_acks for each in selected}):
-        with ExitStack() as stack:
-            shards = [_Shard(program, stack, has_acks=has_acks) for program in plan.programs]
-            settings = [each for each in selected if each.mode.has_acks == has_acks]
-            for case, group in groupby(settings, lambda each: each.case):
-                yield from _run_case(plan, case, list(group), shards)
+    """Measures the selected rows. Those of the slow disk come last, because they need a C compiler."""
+    selected = [each for each in _SETTINGS if any(map(plan.selects, each.units()))]
+    groups = {servers: [each for each in selected if each.mode.servers is servers] for servers in Servers}
+    slow = groups.pop(Servers.SLOW_DISK)
+    for settings in filter(None, groups.values()):
+        yield from _run_on_new_servers(plan, plan.programs, settings)
     for row_id in filter(plan.selects, (AOF_SIZE, STANDALONE_AOF_SIZE)):
         count = plan.requests or _AOF_WRITES
         sizes = {
@@ -151,6 +211,16 @@ def run_deployed(plan: Plan) -> Rows:
             for each in plan.programs
         }
         yield row_of(row_id, " bytes", sizes)
+    if slow:
+        with with_slow_disks(plan.programs) as programs:
+            yield from _run_on_new_servers(plan, programs, slow)
+
+
+def _run_on_new_servers(plan: Plan, programs: Sequence[Program], settings: Sequence[_Setting]) -> Rows:
+    with ExitStack() as stack:
+        shards = [_Shard(program, stack, settings[0].mode.servers) for program in programs]
+        for case, group in groupby(settings, lambda each: each.case):
+            yield from _run_case(plan, case, list(group), shards)
 
 
 def _aof_bytes_per_write(program: Program, count: int, *, is_deployed: bool) -> float:
@@ -158,7 +228,7 @@ def _aof_bytes_per_write(program: Program, count: int, *, is_deployed: bool) -> 
     writes = [(b"SET", b"key:%08d" % number, b"abc") for number in range(count)]
     with ExitStack() as stack:
         if is_deployed:
-            server = _Shard(program, stack, has_acks=False).primary.server
+            server = _Shard(program, stack, Servers.ASYNC).primary.server
         else:
             options = "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"
             server = stack.enter_context(running(program, *options))
@@ -201,7 +271,7 @@ def _measure(plan: Plan, setting: _Setting, batches: Batches, shards: deque[_Sha
 
     def one_round(operations: Sequence[Sequence[Request]]) -> dict[str, tuple[float, ...]]:
         ours = theirs = [list(round_trips(each, set())) for each in operations]
-        if setting.mode.has_acks:
+        if setting.mode.servers.has_acks:
             theirs = [list(round_trips(each, writes)) for each in operations]
         shards.rotate()
         return {
@@ -213,7 +283,7 @@ def _measure(plan: Plan, setting: _Setting, batches: Batches, shards: deque[_Sha
     operation_s = mean(1 / rate for rate, *_ in one_round(warm_up).values()) * mean(map(len, warm_up))
     count = plan.requests or max(round(plan.seconds * _DURATION_FACTOR / operation_s), _WARM_UP_OPERATIONS)
     rounds = [one_round(list(batches.mixed(count))) for _ in range(plan.rounds)]
-    for at, (row_id, unit) in enumerate(zip(setting.row_ids(), FIGURES.values(), strict=True)):
+    for at, (row_id, unit) in enumerate(setting.units().items()):
         if plan.selects(row_id):
             yield row_of(row_id, unit, *({name: each[name][at] for name in each} for each in rounds))
 

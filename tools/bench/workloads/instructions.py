@@ -51,6 +51,11 @@ class Setup:
         """Whether it stands for deploy/NAME.conf, which an installed package lacks."""
         return "cluster-name" in self.directives
 
+    def directives_of(self, program: Program) -> dict[str, str]:
+        """Returns those directives that apply to the program."""
+        prefixes = "" if program.is_starling else _PEER_DIRECTIVES
+        return {name: value for name, value in self.directives.items() if name.startswith(prefixes)}
+
     def units(self, command: str) -> dict[str, str]:
         """Returns the unit of each of a command's rows, by ID."""
         prefix = f"instructions:{self.name}:{command}"
@@ -87,9 +92,10 @@ _DURABLE = {
     "appendfsync": "always",
     "save": "",
 }
+CACHE_CONF = Setup("cache", _SHIPPED | _CACHE)
 SETUPS = (
     Setup("aof", {"appendonly": "yes"}, ("set",), tuple(_FIGURES)),
-    Setup("cache", _SHIPPED | _CACHE),
+    CACHE_CONF,
     Setup("durable", _SHIPPED | _DURABLE),
 )
 
@@ -104,7 +110,7 @@ def directives(setup: Setup, program: Program, first: int, port: int, secret: Pa
             **{name: str(each) for name, each in ports.items()},
             **dict.fromkeys(("requirepass-file", "masterauth-file", "cluster-secret-file"), str(secret)),
         }
-    found = {name: value for name, value in setup.directives.items() if name.startswith(_PEER_DIRECTIVES)}
+    found = setup.directives_of(program)
     if setup.is_shipped:
         found |= dict.fromkeys(("requirepass", "masterauth"), secret.read_text())
     return found if port == first else found | {"replicaof": f"{HOST} {first}"}

@@ -12,7 +12,8 @@ import socket
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from itertools import chain
+from itertools import chain, repeat, takewhile
+from typing import NamedTuple
 
 import hiredis
 
@@ -25,30 +26,54 @@ Operation = Sequence[Chunk]
 _TIMEOUT_MS = 60_000
 
 
-def play(port: int, clients: int, operations: Sequence[Operation]) -> tuple[float, list[float]]:
-    """Lets the clients share the operations. Returns the seconds that all took, and those of each round
-    trip. Raises RejectedError for an error reply, and OSError if the server is gone or hangs.
+class Played(NamedTuple):
+    """The times of one call of play()."""
+
+    seconds: float
+    cpu_s: float
+    """The CPU time of the clients."""
+    waits_s: list[float]
+    """The time of each round trip of the operations."""
+    reads: int
+    """The round trips of the reader."""
+
+
+def play(
+    port: int, clients: int, operations: Sequence[Operation], read: Chunk | None = None, reply_bytes: int = 1
+) -> Played:
+    """Lets the clients share the operations. Until they finish, one more client repeats `read`, if that is
+    given. Raises RejectedError for an error reply, and OSError if the server is gone or hangs.
+
+    A client wakes only once `reply_bytes` have arrived, so every round trip must return at least that many.
     """
     waits_s: list[float] = []
-    left, poll, active = iter(operations), select.poll(), {}
+    read_waits_s: list[float] = []
+    active: dict[int, Iterator[bool]] = {}
+    left, poll = iter(operations), select.poll()
+    work: list[tuple[Iterator[Chunk], list[float]]]
+    work = [(chain.from_iterable(left), waits_s) for _ in range(clients)]
+    if read:
+        work.append((takewhile(lambda _: len(active) > 1, repeat(read)), read_waits_s))
     with ExitStack() as stack:
-        for _ in range(clients):
+        for chunks, times_s in work:
             link = stack.enter_context(socket.create_connection((HOST, port), _TIMEOUT_MS / 1000))
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             link.sendall(b"DBSIZE\r\n")  # Accepting the client and opening a relay are not timed.
             link.recv(1 << 10)
             link.settimeout(None)
+            link.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, reply_bytes)
             poll.register(link, select.POLLIN)
-            active[link.fileno()] = _client(link, chain.from_iterable(left), waits_s)
+            active[link.fileno()] = _client(link, chunks, times_s)
         ready = [(descriptor, 0) for descriptor in active]
-        began_s = time.perf_counter()
+        began_s, began_cpu_s = time.perf_counter(), time.thread_time()
         while ready:
             for descriptor, _ in ready:
                 if not next(active[descriptor], False):
                     del active[descriptor]
                     poll.unregister(descriptor)
             if not active:
-                return time.perf_counter() - began_s, waits_s
+                seconds, cpu_s = time.perf_counter() - began_s, time.thread_time() - began_cpu_s
+                return Played(seconds, cpu_s, waits_s, len(read_waits_s))
             ready = poll.poll(_TIMEOUT_MS)
     raise TimeoutError(f"no reply within {_TIMEOUT_MS} ms")
 

@@ -11,6 +11,7 @@ from starling.tools.bench.workloads.connections import RejectedError
 from starling.tools.bench.workloads.deployed import round_trips, run_deployed
 from starling.tools.bench.workloads.unpipelined import play
 from tests.support.peers import peer_program
+from tests.tools.bench.conftest import needs_cc
 
 TRANSACTION = [(b"MULTI",), (b"INCR", b"played"), (b"EXEC",)]
 
@@ -22,10 +23,41 @@ def test_wait_follows_each_write_or_transaction():
 
 @pytest.mark.slow
 def test_each_operation_runs_once_on_one_connection(node):
-    _, waits_s = play(node.server.port, 8, [list(round_trips(TRANSACTION, set()))] * 50)
+    waits_s = play(node.server.port, 8, [list(round_trips(TRANSACTION, set()))] * 50).waits_s
     assert (len(waits_s), node.client.call("GETDEL", "played")) == (150, b"50")
     with pytest.raises(RejectedError, match="without MULTI"):
         play(node.server.port, 8, [list(round_trips([(b"EXEC",)], set()))])
+
+
+@pytest.mark.slow
+def test_the_reader_reads_until_the_other_clients_have_finished(node):
+    write, read = round_trips([(b"BLPOP", b"absent", b"0.01"), (b"INCR", b"reads")], set())
+    played = play(node.server.port, 2, [[write]] * 6, read)
+    assert (len(played.waits_s), played.reads) == (6, int(node.client.call("GETDEL", "reads")))
+    assert played.reads > 1
+
+
+def test_the_default_durability_has_targets_of_its_own():
+    rates = {"slow-disk:set:50": 8, "always-acks:set:8": 4}
+    rates |= {"always-acks:queue:1": 2, "always-acks:queue:8": 4, "always-acks:cache:50": 16}
+    rows = [
+        row_of(f"deployed:{name}:rate", "/s", {"Starling": each, "Redis": 4}) for name, each in rates.items()
+    ]
+    rows.append(row_of("deployed:slow-disk:set:8:read-share", "x", {"Starling": 0.4, "Redis": 0.1}))
+    found = {each.id: (round(each.value, 2), each.at_least) for each in headlines({"deployed": rows})}
+    assert found["deployed:slow-disk:set:50:rate"] == (2, 2)
+    assert found["deployed:slow-disk:set:8:read-share"] == (0.4, 0.5)
+    assert (found["durable-worst"], found["durable-mean"]) == ((0.5, 0.9), (2, 1.5))
+    assert found["deployed-mean"] == (round(2**0.25, 2), 1)
+
+
+def test_the_summary_names_the_worst_row_against_the_baseline():
+    rows = [
+        row_of(f"deployed:cache-conf:{name}:rate", "/s", {"Starling": 4, "baseline": earlier, "Redis": peer})
+        for name, earlier, peer in (("set:1", 8, 1), ("get:1", 2, 16))
+    ]
+    found = {each.id: (each.value, each.row) for each in headlines({"deployed": rows})}
+    assert found["baseline-deployed-worst"] == (0.5, rows[0].id)
 
 
 def test_the_mean_compares_rates_at_the_primary_with_the_better_peer():
@@ -50,12 +82,22 @@ def test_the_primary_s_cpu_time_is_a_multiple_of_the_better_peer_s():
 
 
 @pytest.mark.e2e
-def test_a_selected_setting_has_four_rows():
+def test_a_selected_setting_has_five_rows():
     redis, name = Program("Redis", (str(peer_program("redis-8.8")),)), "deployed:relayed-acks:set:8"
     rows = list(run_deployed(Plan([STARLING, redis], 1, 0.001, 0, rows=[name])))
-    figures = ("rate", "p99", "cpu", "primary-cpu")
+    figures = ("rate", "p99", "cpu", "primary-cpu", "client-cpu")
     assert [row.id for row in rows if row.ratio()] == [f"{name}:{each}" for each in figures]
     assert rows[3].value("Redis") < rows[2].value("Redis")
+
+
+@pytest.mark.e2e
+@pytest.mark.parametrize(
+    "name", ["cache-conf:set:1:rate", pytest.param("cluster-port-slow-disk:set:8:read-share", marks=needs_cc)]
+)
+def test_other_servers_and_ports_are_measured(name):
+    redis = Program("Redis", (str(peer_program("redis-8.8")),))
+    (row,) = run_deployed(Plan([STARLING, redis], 1, 0.001, 0, rows=[f"deployed:{name}"]))
+    assert row.ratio()
 
 
 @pytest.mark.e2e
