@@ -81,7 +81,8 @@ class DataReport:
     `position` has its replication ids and offsets. `is_durable` is True with `appendfsync always`, and is not
     sent to other nodes. If a replica's data comes from another node than its primary, `rival_epoch` is the
     config epoch of that node. `primary_epoch` is that of its primary, as far as the replica knows. It is
-    None in a report that no replica has sent.
+    None in a report that no replica has sent. `is_unstored` says that a restart would lose some of the data
+    despite `appendfsync always`.
     """
 
     position: Position
@@ -90,11 +91,12 @@ class DataReport:
     is_durable: bool = False
     rival_epoch: int = 0
     primary_epoch: int | None = None
+    is_unstored: bool = False
 
     def encode(self) -> bytes:
         state = self.state
         epochs = self.rival_epoch, self.primary_epoch or 0
-        numbers = self.content, state.is_complete, state.is_flawed, *epochs, state
+        numbers = self.content, state.is_complete, state.is_flawed, *epochs, state, self.is_unstored
         return b" ".join((self.position.encode(), *(b"%d" % each for each in numbers)))
 
 
@@ -112,7 +114,14 @@ def parse_report(text: bytes) -> DataReport | None:
     )
     inferred = _STATE_BY_FLAGS[fields[2] == b"1", fields[3] == b"1"]
     state = next((each for each in DataState if each == number), inferred)
-    return DataReport(position, content, state, rival_epoch=rival or 0, primary_epoch=primary)
+    return DataReport(
+        position,
+        content,
+        state,
+        rival_epoch=rival or 0,
+        primary_epoch=primary,
+        is_unstored=fields[7:8] == [b"1"],
+    )
 
 
 class Relation(Enum):

@@ -69,7 +69,7 @@ def test_a_damaged_copy_beats_only_older_ones_that_are_in_doubt_too(state, offse
 def test_an_unknown_state_still_says_whether_a_copy_is_complete_or_flawed(state):
     text = DataReport(Position(A, 9), Content.KEYS, state, primary_epoch=1).encode()
     assert parse_report(text).state is state
-    inferred = parse_report(text.rpartition(b" ")[0] + b" 5").state
+    inferred = parse_report(text.rsplit(b" ", 2)[0] + b" 5").state
     assert (inferred.is_complete, inferred.is_flawed) == (state.is_complete, state.is_flawed)
 
 
@@ -78,6 +78,8 @@ def test_a_report_survives_encoding_and_later_fields():
         Position(B, 7, ((A, UNCOUNTED),)), Content.FUNCTIONS, DataState.BEHIND, rival_epoch=2, primary_epoch=3
     )
     assert parse_report(report.encode()) == parse_report(report.encode() + b" more") == report
+    assert parse_report(report.encode().rpartition(b" ")[0]) == report
+    assert parse_report(DataReport(Position(), Content.KEYS, is_unstored=True).encode()).is_unstored
     assert parse_report(b"? 7 1 0 0 0 90") is parse_report(b"? 1 1 0") is None
 
 

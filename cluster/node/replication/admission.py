@@ -110,4 +110,5 @@ def describe_data(server: Server) -> DataReport:
     if not state.is_flawed and (core.local_copy.is_outdated() or core.local_copy.has_missed_writes):
         state = min(state, DataState.SUSPECT)
     content = Content.KEYS if slots else content
-    return DataReport(position, content, state, is_durable, rival_epoch, primary_epoch)
+    is_unstored = server.stored.is_behind() or replication.awaits_aof()
+    return DataReport(position, content, state, is_durable, rival_epoch, primary_epoch, is_unstored)

@@ -343,9 +343,12 @@ class Restart:
         if self._is_strict() and self._is_abandoned_branch(data, loaded.position):
             return False
         # Replicas get a write before our disk does. If our files are complete, nobody has seen the rest.
-        is_only_ahead = loaded.state is DataState.PROVEN and data.position.id == loaded.position.id
-        if is_only_ahead and self._is_strict() and self._ineligibility_reason(node_id):
-            return False
+        if loaded.state is DataState.PROVEN and self._is_strict():
+            if data.position.id == loaded.position.id and self._ineligibility_reason(node_id):
+                return False
+            # A hand-over would make it electable, although its files may lack writes that we acknowledged.
+            if data.is_unstored and node_id not in self._in_sync_ids():
+                return False
         if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
             we_have_all = both_empty or relation(loaded.position, data.position) is Relation.INCLUDES
