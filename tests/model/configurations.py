@@ -26,6 +26,8 @@ RULES = (
     "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS",
     # cluster-write-acks auto
     "AGREED_SET_ACKS", "PROPOSED_SET_ACKS", "CAUGHT_UP", "LATE_FORGETTING", "LONE_DATA_KEPT",
+    # Writes that are on their way to a disk
+    "STORED_BEFORE_REPLY", "STORED_BEFORE_ACK", "STORED_SUCCESSOR", "ACKED_MEMBERS",
 )  # fmt: skip
 ANY_EPOCH_ACKS = tuple(each for each in RULES if each not in ("KNOWN_EPOCH", "FRESH_ACKS"))
 """The second safeguards must hold without these two rules, because a crash can make a replica forget the
@@ -35,6 +37,7 @@ GOALS = (
     "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION",
     "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST", "ELECTION_BY_NEW_MEMBERS", "HAND_OVER",
     "LONE_WRITE", "LONE_WRITE_ON_SUCCESSOR", "SUCCESSOR_OF_LONE_PRIMARY", "LONE_RESTART",
+    "WRITE_THAT_ITS_PRIMARY_LOST",
 )  # fmt: skip
 LOST = "write lost"
 
@@ -66,6 +69,8 @@ class Configuration:
     """For each of up to three successive restarts, the nodes that it may hit."""
     auto: bool = False
     """Whether a primary whose agreed record names only itself acknowledges writes."""
+    disks: bool = False
+    """Whether each node's fsync is a step of its own, before which a restart loses the write."""
     rules: tuple[str, ...] = RULES
     goal: str = ""
     outcome: str = HOLDS
@@ -100,6 +105,7 @@ class Configuration:
             "CHANGING": sum(_bitmaps(changing)),
             "RESTARTS": sum(each << 10 * index for index, each in enumerate(_bitmaps(self.restarts))),
             "AUTO": self.auto,
+            "DISKS": self.disks,
             "ALL_RULES": self.rules == RULES,
             **{each: each in self.rules for each in RULES},
             **{each: each == self.goal for each in GOALS},
@@ -133,6 +139,8 @@ _AUTO_REELECTION = Configuration("1 0 2", 1, "345", auto=True)
 _AUTO_ONLY_VOTER = Configuration("1 0", 2, "0 1", auto=True)
 _AUTO_RESTARTS = Configuration("1", 2, "3", restarts="012 012", auto=True)
 _AUTO_RESTART_AND_RIVAL = replace(_RESTART_AND_RIVAL, auto=True)
+_DISKS = Configuration("1 0", 1, "3", restarts="012", disks=True)
+_AUTO_DISKS = replace(_AUTO_RESTARTS, disks=True)
 
 QUICK = {
     "interleaved-reelection": Configuration("1 0", 1, "34567", interleaved=True),
@@ -233,4 +241,13 @@ ALL = {
     "auto-only-voter-restarts": replace(_AUTO_RESTARTS, lists="0"),
     "auto-restart-and-rival": _AUTO_RESTART_AND_RIVAL,
     **_AUTO_RESTART_AND_RIVAL.needs("LONE_DATA_KEPT"),
+    # Writes that are on their way to a disk
+    "disks": _DISKS,
+    **_DISKS.needs("STORED_BEFORE_REPLY", "STORED_BEFORE_ACK"),
+    **replace(_DISKS, restarts="0").needs("ACKED_MEMBERS"),
+    **_DISKS.reaches("WRITE_THAT_ITS_PRIMARY_LOST"),
+    "disks-three-restarts": replace(_THREE_RESTARTS, disks=True),
+    "auto-disks": _AUTO_DISKS,
+    **_AUTO_DISKS.needs("STORED_SUCCESSOR"),
+    "auto-disks-two-elections": replace(_DISKS, auto=True),
 }

@@ -76,8 +76,10 @@ byte writer = NOBODY;
 byte holders, confirmed;
 byte synced_at[SHARD] = NOBODY; /* The claim of a replica's last source, if a sync has discarded the write. */
 bit written, acknowledged, is_over;
+bit was_ahead;          /* Only for a goal: node 0 has lost the write in a restart, while a replica had it. */
 
 /* Only for restarts. */
+byte unstored;          /* The holders whose disk lacks the write. Without DISKS, an fsync takes no time. */
 byte unproven;          /* The nodes whose data may lack writes that they have acknowledged. */
 byte comparing;         /* The restarted primaries that do not serve yet. */
 byte chosen;            /* The replicas that such a primary has asked to take over. */
@@ -165,18 +167,21 @@ inline hear(c) {
 /* In-sync records (in_sync.py and sync_records.py) */
 
 /* A replica joins only if it has all that the primary has acknowledged or inherited. */
-#define READY           (CAUGHT_UP && HAS(holders, me) && writer != me -> holders | agreed[me] : 7)
-/* It must also have connected, unless it is the absent predecessor. Only restarts depend on that. The model
- * assumes that a connected replica has not missed both of the last two claims. */
+#define STORED          (holders & ~unstored)
+#define READY           (CAUGHT_UP && HAS(holders, me) && writer != me -> STORED | agreed[me] : 7)
+/* It must also have connected. Only restarts depend on that. The model assumes that a connected replica has
+ * not missed both of the last two claims. */
 #define REPLICA(n)      ((n != me && candidate[role[n]] == me && role[n] >= basis[role[me]]) << n)
 #define REPLICAS        (REPLICA(0) | REPLICA(1) | REPLICA(2))
-#define ARE_KNOWN(set)  (!RESTARTS || !(set & ~(REPLICAS | agreed[me])) || set == BIT(REPLACES(role[me])))
+#define ARE_KNOWN(set)  (!RESTARTS || !(set & ~(REPLICAS | agreed[me])))
+/* Without ACKED_MEMBERS, the first successor assumes that node 0 has all the data that it has inherited. */
+#define ASSUMED         (!ACKED_MEMBERS && role[me] == 1)
+#define MAY_NAME(set)   (set && !HAS(set, me) && (!(set & ~READY) && ARE_KNOWN(set) || set == ASSUMED))
 #define IS_PROPOSING    (HAS(waiting, me) && (!agreed[me] || members[proposed[me]] != agreed[me]))
 #define LAST_RECORD     (RESTARTS -> last_record[me] : proposed[me])
 #define HAS_VERSIONS    (LAST_RECORD != 3 * role[me] + 2)
 #define MAY_PROPOSE(set) (MAY_ACT && proposals < RECORDS && IS_PRIMARY(me) && IS_AT_RISK(me) && \
-    (set == ALONE(me) || set && !HAS(set, me) && !(set & ~READY) && ARE_KNOWN(set)) && \
-    !HAS(comparing, me) && HAS_VERSIONS && \
+    (set == ALONE(me) || MAY_NAME(set)) && !HAS(comparing, me) && HAS_VERSIONS && \
     (proposed[me] == NOBODY || set != agreed[me] && !IS_PROPOSING))
 
 inline propose(set) {
@@ -420,15 +425,18 @@ inline adopt(n, p) {
 inline sync() {
     printf("%d copies the data of %d\n", me, SOURCE);
     ok = !HAS(holders, SOURCE) && (HAS(holders | unproven, me) || synced_at[me] != NOBODY);
+    /* A replica that lacks a proof gets one only with an fsync. */
+    WHEN(!HAS(holders, me) && !HAS(unproven, me)) unstored = unstored | DISKS << me END;
     REMOVE(unproven, me); REMOVE(chosen, me);
     synced_at[me] = (ok -> role[me] : NOBODY);
     holders = holders & ~BIT(me) | HAS(holders, SOURCE) << me;
-    WHEN(writer == SOURCE && MAY_CONFIRM) ADD(confirmed, me) END
+    unstored = unstored & holders;
+    WHEN(writer == SOURCE && MAY_CONFIRM && !(HAS(unstored, me) && STORED_BEFORE_ACK)) ADD(confirmed, me) END
 }
 
 inline write() {
     printf("%d executes the write\n", SOURCE);
-    written = true; writer = SOURCE; holders = BIT(SOURCE);
+    written = true; writer = SOURCE; holders = BIT(SOURCE); unstored = DISKS << SOURCE;
     WHEN(SOURCE != me) sync() END
 }
 
@@ -436,14 +444,26 @@ inline write() {
 #define MAY_WRITE_ALONE (!written && MAY_ACT && agreed[me] && IS_AT_RISK(me) && \
     HAS(agreed[me] | members[proposed[me]], me))
 
+/* A primary may have inherited or loaded a write that nobody has acknowledged. A reply that shows it waits as
+ * that of a write does, and counts as its acknowledgement. */
+#define MAY_READ        (MAY_ACT && agreed[me] && HAS(holders, me) && writer == NOBODY && !acknowledged)
+
+inline read() { printf("%d reads the write\n", me); writer = me; confirmed = ASSUMED }
+
+#define MAY_FSYNC       (MAY_ACT && HAS(unstored, me))
+
+inline fsync() { printf("%d has the write on its disk\n", me); REMOVE(unstored, me) }
+
 #define AWAITED(n)      ((AGREED_SET_ACKS * agreed[n] | PROPOSED_SET_ACKS * members[proposed[n]]) & ~BIT(n))
 
 inline acknowledge() {
-    WHEN(writer != NOBODY && agreed[writer] && !(AWAITED(writer) & ~confirmed))
+    WHEN(writer != NOBODY && agreed[writer] && !(AWAITED(writer) & ~confirmed) &&
+         !(HAS(unstored, writer) && STORED_BEFORE_REPLY))
         printf("%d acknowledges the write\n", writer);
         REACHED(LONE_WRITE, holders == BIT(writer));
         REACHED(LONE_WRITE_ON_SUCCESSOR, holders == BIT(writer) && writer != 0);
         REACHED(WRITE_ON_SUCCESSOR, writer != 0);
+        REACHED(WRITE_THAT_ITS_PRIMARY_LOST, writer != 0 && was_ahead);
         REACHED(WRITE_AFTER_REELECTION, role[writer] && IS_REELECTION(role[writer]));
         acknowledged = true; writer = NOBODY; confirmed = 0
     END

@@ -12,8 +12,8 @@ bit truncated;
 
 #define NEXT_TO_RESTART (RESTARTS >> 10 * restarts)
 /* No rule can save a write whose last in-sync copy is lost, and a new record may name just one replica. */
-#define IS_ONLY_COPY    (holders == BIT(me) || HAS(were_alone, me) && members[last_record[me]] == BIT(me))
-#define MAY_TRUNCATE    (HAS(holders, me) && !IS_ONLY_COPY && !(truncated && RECORDS))
+#define IS_ONLY_COPY    (STORED == BIT(me) || HAS(were_alone, me) && members[last_record[me]] == BIT(me))
+#define MAY_TRUNCATE    (HAS(STORED, me) && !IS_ONLY_COPY && !(truncated && RECORDS))
 #define MAY_RESTART(files) (running == NOBODY && HAS(NEXT_TO_RESTART, me) && (files == COMPLETE || \
     files == UNPROVEN && me < SHARD || files == TRUNCATED && MAY_TRUNCATE))
 
@@ -31,6 +31,11 @@ inline restart(files) {
     WHEN(me < SHARD)
         for (k : 1 .. 3) { WHEN(candidate[k] == me && phase[k] != WON) give_up(k) END }
         stop_leading();
+        WHEN(HAS(unstored, me))
+            printf("  and loses the write, which its disk lacks\n");
+            REMOVE(holders, me); REMOVE(unstored, me);
+            was_ahead = was_ahead || WRITE_THAT_ITS_PRIMARY_LOST && me == 0 && holders
+        END;
         WHEN(!SAVED_FAILED_CHECK) REMOVE(unproven, me) END;
         WHEN(files != COMPLETE) printf("  without a proof\n"); ADD(unproven, me) END;
         WHEN(files == TRUNCATED)
@@ -50,7 +55,9 @@ inline find_in_sync() {
 
 #define RIVAL_COPY(n)   ((synced_at[n] < TERM(last_record[me]) && candidate[synced_at[n]] != me) << n)
 #define RIVAL_COPIES    (RIVAL_COPY(0) | RIVAL_COPY(1) | RIVAL_COPY(2))
-#define MAY_COMPARE(set) (MAY_ACT && HAS(comparing, me) && !(set & ~REPLICAS))
+/* A primary without a proof takes the newest data, stored or not. The model assumes that it is stored. */
+#define MAY_COMPARE(set) (MAY_ACT && HAS(comparing, me) && !(set & ~REPLICAS) && \
+    !(HAS(unproven, me) && set & unstored))
 
 /* Takes the replicas that have reported, and leaves in `set` the nodes that may have the newest data, or
  * none if the primary must wait. Copies that agree on this write can differ by others, so any can be newest. */
@@ -61,6 +68,7 @@ inline compare(set) {
     set = (ok -> (k -> k : set) | BIT(me) : 0);
     ok = (AUTO && !found && !HAS(unproven, me) -> LONE_DATA_KEPT : NO_RIVAL_BRANCH);
     WHEN(set & holders) set = set & (holders | (ok -> 0 : RIVAL_COPIES)) END;
+    WHEN(STORED_SUCCESSOR) set = set & ~(unstored & ~found) END;
     REACHED(LONE_RESTART, acknowledged && set == BIT(me) && holders == BIT(me) && HAS(unproven, me))
 }
 

@@ -108,7 +108,7 @@ inline sort_voters() {
 
 /* A run ends when the write can no longer be acknowledged, or no longer be lost. */
 #define IS_OVER(e)      (!IS_OPEN(e) && phase[e] != HAS_MAJORITY)
-#define IS_SETTLED      (written && writer == NOBODY && !acknowledged || \
+#define IS_SETTLED      (written && writer == NOBODY && !acknowledged && !(DISKS && holders) || \
     !NEXT_TO_RESTART && !comparing && IS_SAFE)
 #define IS_SAFE         (holders == 7 || IS_OVER(1) && IS_OVER(2) && IS_OVER(3) && \
     (acknowledged || IS_PRIMARY(0) + IS_PRIMARY(1) + IS_PRIMARY(2) == 1))
@@ -135,6 +135,10 @@ proctype Member() provided (!is_over) {
         :: d_step { MAY_SYNC -> sync() }
 #if AUTO
         :: d_step { MAY_WRITE_ALONE -> write() }
+#endif
+#if DISKS
+        :: d_step { MAY_FSYNC -> fsync() }
+        :: d_step { MAY_READ -> read() }
 #endif
 #if STRAY_RECORDS
         :: ANY_12(MAY_OVERHEAR); d_step { printf("%d merges record %d\n", name[me], x); ADD(my.records, x) }
