@@ -164,8 +164,9 @@ class Components:
             self.merge,
         )  # fmt: skip
         self.agreement = VoterAgreement(
-            env, outbox, members, voters, slot_map, epochs, management, states, self._voters_changed
-        )
+            env, outbox, members, voters, slot_map, epochs, management, states, self.round_trip,
+            self._voters_changed,
+        )  # fmt: skip
         self.crashes = Crashes(
             env, outbox, members, voters, slot_map, local_copy, self.records, self.round_trip, self.prober,
             self.suspicion,

@@ -27,6 +27,7 @@ from dataclasses import dataclass, field, replace
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
+from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import parts
@@ -66,6 +67,7 @@ class VoterAgreement:
     _epochs: parts.Epochs
     _management: parts.Management
     _states: VoterStates
+    _round_trip: RoundTrip
     _voters_changed: Callable[[], None]
 
     def __post_init__(self) -> None:
@@ -216,6 +218,12 @@ class VoterAgreement:
             )
         return is_concerned and self._wanted() != saved.agreed.ids
 
+    def _round_ms(self) -> int:
+        """Returns how long a proposer needs to have its list accepted and spread. If the others waited less,
+        they would keep interrupting each other on a slow network or on busy nodes.
+        """
+        return int(3 * self._round_trip.smoothed_ms) + self._outbox.disk_allowance_ms
+
     def _delay_ms(self) -> int:
         """Staggers the proposers. The node whose own vote is to move goes first."""
         if self._replaced_id:
@@ -225,12 +233,12 @@ class VoterAgreement:
         rank = self._members.primary_index(self._me.node_id)
         if rank is None:
             rank = len(self._members.primary_ids)
-        return (rank + 2 * bool(self._voters.stated_version)) * (REPEAT_MS + self._outbox.disk_allowance_ms)
+        return (rank + 2 * bool(self._voters.stated_version)) * (REPEAT_MS + self._round_ms())
 
     def _back_off(self) -> None:
         """Leaves another proposer time to finish, and more after each collision."""
         self._refusals += self._round is not None
-        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._outbox.disk_allowance_ms
+        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._round_ms()
         self._round = None
         self._due_ms = self._env.now_ms + self._delay_ms() + self._env.rng.randint(wait_ms // 2, wait_ms)
 
@@ -299,9 +307,8 @@ class VoterAgreement:
             self._back_off()
         elif not message.is_granted and round_.proposed is None:
             # Another proposer has picked the same ballot, and neither may get a majority.
-            round_.ends_ms = self._due_ms = now_ms + self._env.rng.randint(
-                DELAY_MS, REPEAT_MS + 2 * self._outbox.disk_allowance_ms
-            )
+            wait_ms = self._env.rng.randint(DELAY_MS, REPEAT_MS + 2 * self._round_ms())
+            round_.ends_ms = self._due_ms = now_ms + wait_ms
         elif round_.proposed is None:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:

@@ -8,8 +8,9 @@ from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.network import Conditions
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
-from tests.cluster.node.simulated import config_set, crash_all, owns_slots, power_off, start_all
+from tests.cluster.node.simulated import Cluster, config_set, crash_all, owns_slots, power_off, start_all
 from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
@@ -244,3 +245,14 @@ def test_a_reset_node_takes_no_list_to_its_next_cluster():
     cluster = cluster_of()
     assert cluster.replica.call("CLUSTER", "RESET") == b"OK"
     assert b"voterList" not in cluster.replica.disk.contents["nodes.conf"]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_proposers_do_not_keep_interrupting_each_other_on_a_slow_network(seed):
+    cluster = Cluster(seed, 5, real_defaults=True, cluster_node_timeout="3000")
+    cluster.network.conditions = Conditions(latency_us=150_000, jitter_us=300_000)
+    cluster.form(5)
+    began_us = cluster.simulation.now_us
+    wait_for_voters(cluster, cluster.hosts)
+    assert cluster.simulation.now_us - began_us < 4_000_000
+    assert cluster.ask("RPUSH", KEY, "a") == 1
