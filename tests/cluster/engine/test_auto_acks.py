@@ -109,6 +109,16 @@ def test_no_write_fails_while_a_silent_replica_leaves_although_the_node_timeout_
     assert client.replies == [*range(1, 1501)]
 
 
+def test_setslot_waits_until_a_silent_replica_has_left_the_set():
+    shard = formed(cluster_write_acks_timeout_ms="2000")
+    shard.replica.world.pause()
+    client = Connection(shard, shard.primary)
+    client.send("CLUSTER", "SETSLOT", "0", "MIGRATING", shard.hosts[1].node_id)
+    shard.until(lambda: client.replies, 10_000)
+    assert client.replies == [b"OK"]
+    assert not in_sync(shard.primary)
+
+
 def test_a_write_waits_for_a_replica_that_stalls_briefly():
     shard = formed()
     shard.replica.world.pause()

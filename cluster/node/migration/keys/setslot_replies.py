@@ -110,6 +110,9 @@ class OpenSlots:
             self._write_acks.update(self._world.now_ms())
         confirm_ms = max(CONFIRMATION_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
         confirm_ms += core.outbox.disk_allowance_ms
+        if core.settings.acks_alone:
+            # Like a write, it also waits for the voters to agree to a set without a late replica.
+            confirm_ms += core.settings.node_timeout_ms
         until_ms = self._world.now_ms() + (
             wait_ms or (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         )
