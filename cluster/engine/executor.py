@@ -165,7 +165,7 @@ class Executor:
         denied, user = None, session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             denied = denied_in_exec(self._server, session, entry.spec, argv)
-        self.unsafe.note_call(entry, argv)
+        self.unsafe.note_call(session, entry, argv)
         reply = self.call(session, entry, argv) if denied is None else denied
         session.last_command = outer_command
         return reply
@@ -175,7 +175,7 @@ class Executor:
         reply. Afterwards the client that started the script is the current client again.
         """
         client = self._serving
-        self.unsafe.note_call(entry, argv)
+        self.unsafe.note_call(client, entry, argv)
         reply = self.call(session, entry, argv)
         self._serving = client
         return reply

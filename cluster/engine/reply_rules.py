@@ -19,7 +19,7 @@ from collections.abc import Callable
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.requirement import NEVER, Requirement
-from starling.cluster.engine.unsafe_writes import Mark
+from starling.cluster.engine.unsafe_writes import KEY_LISTINGS, Mark
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
@@ -27,7 +27,6 @@ from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.resp.types import NULL_ARRAY, QUEUED, ErrorReply, Reply
 
 _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NULL_ARRAY, NEVER
-_KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _EXEC = [b"exec"]
 
 
@@ -70,7 +69,7 @@ class ReplyRules:
         # With RESP3, a subscribed client can read and write too.
         if not (session.kind is _NORMAL or session.kind is _PUBSUB) or reply is _QUEUED:
             return None
-        acks, aof_bytes = self._acks, self._fed_bytes()
+        acks, aof_bytes, calls = self._acks, self._fed_bytes(), self._unsafe.take_calls(session)
         has_acks = acks.is_on and acks.covers(session, now_ms)
         if has_acks and session.write_offset != began_offset:
             is_done = acks.note_write(session.write_offset)
@@ -88,7 +87,7 @@ class ReplyRules:
             if not reply.startswith(b"ASK "):
                 return None
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
-        mark = self._unsafe.shown_by(entry, argv)
+        mark = self._unsafe.shown_by(entry, argv, calls)
         if reply is _NULL_ARRAY and entry.name == "exec":
             mark = self._unsafe.latest  # It shows that a watched key has been written.
         has_written = aof_bytes != 0 and began_count != self._unsafe.count
@@ -137,7 +136,7 @@ class ReplyRules:
         self, entry: CommandEntry, argv: list[bytes], reply: Reply, *, has_acks: bool, has_written: bool
     ) -> Requirement | None:
         core = self._server.core
-        if entry.name in _KEY_LISTINGS and core is not None and type(reply) is not ErrorReply:
+        if entry.name in KEY_LISTINGS and core is not None and type(reply) is not ErrorReply:
             is_migrating = int(argv[2]) in core.migrating
             return self._for_redirect(self._unsafe.latest, has_acks=has_acks) if is_migrating else None
         # Outside cluster mode, only a PING that goes unanswered makes Sentinel replace this node.

@@ -28,6 +28,7 @@ cdef class UnsafeWrites(WriteList):
     cdef AofBuffer _aof_buffer
     cdef bint _is_batch_open
     cdef Mark _older_mark, _floor, _calls
+    cdef object _caller
     cdef dict _keys, _older_keys, _scopes
     cdef Py_ssize_t _key_bytes, _older_key_bytes
 
@@ -40,12 +41,13 @@ cdef class UnsafeWrites(WriteList):
     cdef _add_key(self, object key)
     @cython.locals(mark=Mark)
     cpdef end_batch(self, long long confirmed)
-    @cython.locals(scope=cython.int, mark=Mark)
-    cpdef Mark shown_by(self, CommandEntry entry, list argv)
+    @cython.locals(scope=cython.int)
+    cpdef Mark shown_by(self, CommandEntry entry, list argv, Mark calls)
     @cython.locals(mark=Mark, keys=list)
     cpdef Mark of_keys(self, CommandEntry entry, list argv)
     @cython.locals(mark=Mark)
     cdef Mark _of_key(self, object key, Mark earlier)
-    @cython.locals(mark=Mark, has_keys=Py_ssize_t)
-    cpdef note_call(self, CommandEntry entry, list argv)
+    @cython.locals(mark=Mark)
+    cpdef note_call(self, object client, CommandEntry entry, list argv)
+    cpdef Mark take_calls(self, object client)
     cdef int _scope(self, CommandEntry entry) except -1

@@ -9,10 +9,12 @@ from __future__ import annotations
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, is_custom
 from starling.cluster.engine.propagate import WriteList
 from starling.cluster.server.server import Server
+from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 
 KEYS_MAX = 100_000
 """Beyond this many, every key counts as written."""
+KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _KEY_OVERHEAD_BYTES = 96
 _NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY = 0, 1, 2, 3, 4
 """What a command's reply can show. These are C constants in the compiled build."""
@@ -61,8 +63,9 @@ class UnsafeWrites(WriteList):
         self._keys: dict[bytes, Mark] = {}
         self._older_keys: dict[bytes, Mark] = {}
         self._key_bytes = self._older_key_bytes = 0
+        self._caller: Session | None = None
         self._calls: Mark | None = None
-        """What the calls of the running transaction or script have seen."""
+        """What the calls of that client's transaction or script have seen."""
         self._scopes: dict[str, int] = {}
 
     def size_bytes(self) -> int:
@@ -123,15 +126,15 @@ class UnsafeWrites(WriteList):
 
     # Reads
 
-    def shown_by(self, entry: CommandEntry, argv: list[bytes]) -> Mark | None:
-        """Returns the mark of the last write that a reply may show, or None if it shows no data."""
+    def shown_by(self, entry: CommandEntry, argv: list[bytes], calls: Mark | None) -> Mark | None:
+        """Returns the mark of the last write that a reply may show, or None if it shows no data. `calls` is
+        the answer for a transaction or script.
+        """
         scope = self._scope(entry)
         if scope == _OWN_KEYS:
             return self.of_keys(entry, argv)
         if scope == _CALLS:
-            mark = _later(self._floor, self._calls)
-            self._calls = None
-            return mark
+            return calls
         return None if scope == _NO_DATA else self._floor if scope == _LIBRARIES else self.latest
 
     def of_keys(self, entry: CommandEntry, argv: list[bytes]) -> Mark:
@@ -149,11 +152,22 @@ class UnsafeWrites(WriteList):
         mark = self._keys.get(key)
         return _later(earlier, self._older_keys.get(key) if mark is None else mark)
 
-    def note_call(self, entry: CommandEntry, argv: list[bytes]) -> None:
-        """Notes a command that a transaction or script is about to run."""
-        has_keys = self._key_bytes or self._older_key_bytes
-        if has_keys and self._scope(entry) != _CALLS and (mark := self.shown_by(entry, argv)) is not None:
+    def note_call(self, client: Session | None, entry: CommandEntry, argv: list[bytes]) -> None:
+        """Notes a command that a client's transaction or script is about to run."""
+        if not self.is_kept():
+            return
+        if client is not self._caller:
+            self._caller, self._calls = client, None
+        mark = self.latest if entry.name in KEY_LISTINGS else self.shown_by(entry, argv, None)
+        if mark is not None:
             self._calls = _later(mark, self._calls)
+
+    def take_calls(self, client: Session) -> Mark | None:
+        """Returns what the calls of a client's request have seen. If none was noted, that may be anything."""
+        if client is not self._caller:
+            return self.latest
+        self._caller = None
+        return self._calls
 
     def _scope(self, entry: CommandEntry) -> int:
         scope = self._scopes.get(entry.name)

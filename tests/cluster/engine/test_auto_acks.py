@@ -119,6 +119,18 @@ def test_setslot_waits_until_a_silent_replica_has_left_the_set():
     assert not in_sync(shard.primary)
 
 
+def test_a_transaction_of_admin_commands_needs_no_read_lease():
+    shard = Shard(**DEFAULTS)
+    shard.isolate(shard.primary)
+    shard.run(2 * TIMEOUT_MS)
+    client = Connection(shard, shard.primary)
+    for request in ("MULTI", "CLUSTER DELSLOTS 0", "EXEC", "MULTI", "DBSIZE", "EXEC"):
+        client.send(*request.split())
+    shard.until(lambda: len(client.replies) == 6, 10_000)
+    assert client.replies[2] == [b"OK"]
+    assert is_error(client.replies[5], b"NOREPLICAS")
+
+
 def test_a_write_waits_for_a_replica_that_stalls_briefly():
     shard = formed()
     shard.replica.world.pause()
