@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import psutil
-from redis.backoff import ConstantBackoff
+from redis.backoff import ConstantBackoff, NoBackoff
 from redis.retry import Retry
 
 from starling.testing import Cluster, Node
@@ -24,6 +24,7 @@ from starling.tools.lib.nodes.replicas import in_sync_replicas
 from starling.tools.lib.nodes.topology import own_view
 from starling.tools.testing.writes import Writes
 from tests.power.disk import Disk
+from tests.power.readers import Readers
 from tests.support.waiting import until
 
 TIMEOUT_S = 120.0
@@ -60,7 +61,7 @@ class PoweredCluster(Cluster):
         super().__init__(folder, node_timeout_ms=2000, **SHAPES[shape] | _DIRECTIVES | options)
         self.users: set[bytes] = set()
         """The shared users whose creation was answered."""
-        self.acknowledged = 0
+        self.acknowledged = self.reads = 0
         self.needs_fix = False
         """Whether the cut has interrupted a key-by-key move, which leaves its slot open as on Redis."""
         self._filesystem = filesystem
@@ -136,13 +137,16 @@ class PoweredCluster(Cluster):
 
     @contextmanager
     def surviving(self) -> Iterator[None]:
-        """Runs a block under writers, powers all nodes on, and checks that the cluster has lost nothing."""
+        """Runs a block under load, powers all nodes on, and checks that the cluster has lost nothing."""
         self.event_log.begin()
         # With redis-py's own backoff, a writer would miss the first seconds after a failover.
         connect = partial(self.cluster_client, socket_timeout=0.5, retry=Retry(ConstantBackoff(0.05), 1))
         shards = [own_view(node.admin).slots for node in self.primaries()]
         try:
-            with Writes(connect, shards, partial(self.wait_ok, TIMEOUT_S), 0.003) as writes:
+            with (
+                Writes(connect, shards, partial(self.wait_ok, TIMEOUT_S), 0.003) as writes,
+                Readers(partial(connect, retry=Retry(NoBackoff(), 0)), shards, TIMEOUT_S) as readers,
+            ):
                 yield
                 self.power_on(*self.nodes)
                 assert self._node_ids() == self._ids, "a node has a new id"
@@ -150,6 +154,7 @@ class PoweredCluster(Cluster):
                     until("the open slot to be fixed", self._fix, TIMEOUT_S)
                 self._wait_for_all_copies()
             self._check(writes)
+            self.reads += readers.reads
         except BaseException as error:
             error.add_note(f"The logs are in {self.folder}\n{self.event_log.text()}")
             raise

@@ -73,6 +73,7 @@ def test_aimed_cuts_lose_nothing_and_need_no_operator(tmp_path, filesystem, shap
                 f"{filesystem}, {shape}, seed {SEED}, cut {number}: {aim.__name__}, {count} of "
                 f"{len(cluster.nodes)} nodes, {time.monotonic() - began_s:.0f} s; "
                 f"kept {cluster.acknowledged} writes and {len(cluster.users)} shared changes so far, "
+                f"checked {cluster.reads} reads, "
                 f"with {partial - partial_before} partial resyncs and {full - full_before} full syncs",
                 flush=True,
             )
