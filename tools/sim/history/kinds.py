@@ -74,6 +74,8 @@ FAULTS = {
     "crash": "kill -9, and a restart after the node timeout",
     "quick-restart": "kill -9, and a restart within the node timeout",
     "power-cut": "a crash also loses what was not fsynced",
+    "uneven-disks": "each machine's fsyncs take another time, of up to 10 ms",
+    "in-flight": "nodes of a shard are killed while a write and its readers wait for a slow or hanging disk",
     "changed-settings": "a crashed node restarts with another appendonly or appendfsync",
     "lost-files": "a crashed node restarts with its RDB or AOF files missing, or with older ones",
     "wipe": "a crashed node restarts with an empty folder, and so with a new node id",

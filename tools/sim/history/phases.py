@@ -13,6 +13,7 @@ from starling.tools.sim.history.clients import HistoryClient, keys_of, retry
 from starling.tools.sim.history.directories import DirectoryFaults
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.in_flight import InFlight
 from starling.tools.sim.history.kinds import SEARCH, draw_outage, is_drawn
 from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
@@ -142,6 +143,7 @@ class Run(Preset[State, Result]):
     def _disturb(self) -> None:
         self._faults.start(self._duration_ms)
         self._aiming.start()
+        InFlight(self._state, self._faults).start()
         self._state.run_for(self._duration_ms)
 
     def _check_data(self) -> None:

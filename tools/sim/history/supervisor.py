@@ -33,10 +33,15 @@ class Supervisor:
         """Kills a node, which by default stays down until the faults have ended."""
         self._state.note("FAULT", "kill -9", [machine])
         machine.crash()
-        if may_cut_power and "power-cut" in self._state.kinds and self._random.random() < 0.3:
+        if may_cut_power:
+            self.cut_power(machine, 0.3)
+        self._restart_after(machine, downtime_ms)
+
+    def cut_power(self, machine: Machine, probability: float) -> None:
+        """May turn the kill of a node into a power cut."""
+        if "power-cut" in self._state.kinds and self._random.random() < probability:
             self._state.note("FAULT", f"power cut at {machine.host}")
             machine.disk.cut_power(self._random)
-        self._restart_after(machine, downtime_ms)
 
     def wipe(self, machine: Machine, downtime_ms: float = math.inf) -> None:
         self.kill(machine, downtime_ms)

@@ -34,13 +34,14 @@ class SimDisk:
       one for 0, the one after that for 1, and so on. None disables this.
     - `errors` injects failures into the machine's system calls, including those that do not touch the disk.
     - `rewrite_ms` is the time that an AOF rewrite takes, as with a large data set.
+    - `sync_us` is the time that a thread's fsync takes on the healthy disk.
     - `fault` lasts until it is set to None. A "slow" disk takes `slow_ms` for each fsync, and a "hanging" one
       completes no change. Such a call blocks the whole node, unless a thread or a child makes it.
     """
 
     def __init__(self, tree: FileSystem | None = None) -> None:
         self.errors = ErrorInjector()
-        self.rewrite_ms = 0
+        self.rewrite_ms = self.sync_us = 0
         self.fault: DiskFault | None = None
         self.slow_ms = 500
         self.locks: set[str] = set()

@@ -126,7 +126,7 @@ class Scheduler:
         if isinstance(thread := getcurrent(), _Thread):
             # Even on a healthy disk, other events can come between a thread's system calls.
             thread.call = (call, began_ms)
-            self._step_later(thread, _THREAD_STEP_US)
+            self._step_later(thread, _THREAD_STEP_US + self.disk.sync_us * (call == "sync"))
             assert thread.parent is not None
             thread.parent.switch()
             if not self.alive:

@@ -10,7 +10,7 @@ import pytest
 
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
-from starling.cluster.engine import write_acks
+from starling.cluster.engine import unsafe_writes
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.server import ServerNode
 from starling.tools.sim.autopilot.run import try_autopilot
@@ -42,8 +42,7 @@ def acknowledge_before_the_first_aof(monkeypatch):
 
 
 def answer_scripts_at_once(monkeypatch):
-    reads_data = write_acks.reads_data
-    monkeypatch.setattr(write_acks, "reads_data", lambda spec: spec.name != "eval" and reads_data(spec))
+    monkeypatch.setitem(unsafe_writes._SCOPES, "eval", unsafe_writes._SCOPES["function|list"])
 
 
 def move_votes_with_slots(monkeypatch):
