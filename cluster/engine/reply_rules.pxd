@@ -32,7 +32,7 @@ cdef class ReplyRules:
     @cython.locals(is_behind=cython.bint)
     cdef long long _fed_bytes(self) except *
     @cython.locals(acks=WriteAcks, aof_bytes=cython.longlong, has_acks=cython.bint, is_done=cython.bint,
-                   entry=CommandEntry, mark=Mark, calls=Mark, has_written=cython.bint)
+                   entry=CommandEntry, mark=Mark, calls=Mark, has_written=cython.bint, need=Requirement)
     cpdef Requirement requirement_for(self, Session session, list argv, object reply, long long began_offset,
                                       long long began_count, long long now_ms)
     @cython.locals(need=Requirement)

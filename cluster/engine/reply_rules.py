@@ -102,7 +102,11 @@ class ReplyRules:
             self._server.is_sharded and entry.is_fanned_out(session)
         ):
             return None
-        return self._for_read(mark, has_acks=has_acks)
+        need = self._for_read(mark, has_acks=has_acks)
+        # Without a backlog, as on a primary that has never had a replica, no write advances the offset.
+        if need is not None and (began_count >= 0 or self._replication.backlog is None):
+            need.may_have_written = began_count != self._unsafe.count and "readonly" not in entry.flags
+        return need
 
     def _for_write(self, offset: int, aof_bytes: int) -> Requirement:
         need = self._writes

@@ -23,6 +23,7 @@ class Requirement:
 
     - `writes`: the reply acknowledges a write. Otherwise it must be certain that this node was still the
       primary at `request_ms`.
+    - `may_have_written`: it waits like a read, but an error must not say that nothing was changed.
     - `redirects`: the reply sends the client to another shard, as ASK does. Like a write, it waits for the
       configured number of replicas.
     - `is_lenient`: no error may take its place, so it is sent even if the disk fails.
@@ -32,13 +33,13 @@ class Requirement:
     def __init__(self, aof_bytes: int) -> None:
         self.aof_bytes = aof_bytes
         self.offset, self.request_ms, self.deadline_ms = -1, 0, NEVER
-        self.writes = self.redirects = self.is_lenient = False
+        self.writes = self.may_have_written = self.redirects = self.is_lenient = False
 
     def timeout_error(self) -> bytes:
-        return WRITE_TIMEOUT_ERROR if self.writes else READ_TIMEOUT_ERROR
+        return WRITE_TIMEOUT_ERROR if self.writes or self.may_have_written else READ_TIMEOUT_ERROR
 
     def disk_error(self, reason: str) -> bytes:
-        if self.writes:
+        if self.writes or self.may_have_written:
             text = f"{WRITE_NOT_STORED} ({reason}). It may have been applied, and may still be lost."
         else:
             text = f"MISCONF The reply could show a write that is not stored ({reason})."

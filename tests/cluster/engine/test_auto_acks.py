@@ -68,6 +68,20 @@ def test_a_primary_without_replicas_answers_at_once_and_keeps_its_writes(shards)
     assert primary.call("RPUSH", KEY, "c") == 12
 
 
+@pytest.mark.parametrize("fault", ["full disk", "partition"])
+def test_a_write_that_fails_on_a_primary_without_replicas_may_have_been_applied(fault):
+    cluster = Cluster(1, 3, cluster_node_timeout=str(TIMEOUT_MS), **DEFAULTS)
+    cluster.form(3)
+    primary, *others = cluster.hosts
+    assert primary.call("RPUSH", KEY, "a") == 1
+    if fault == "partition":
+        cluster.network.cut([primary.host], [each.host for each in others])
+        cluster.until(lambda: primary.core.read_lease_ends_ms() < cluster.simulation.now_ms, 2 * TIMEOUT_MS)
+    else:
+        set_fault([primary], "full")
+    assert b"may have been applied" in primary.call("RPUSH", KEY, "b")
+
+
 def test_the_first_write_waits_for_the_voters_of_a_new_cluster_with_slow_disks():
     cluster = Cluster(1, 5, cluster_node_timeout="1000", **DEFAULTS)
     set_fault(cluster.hosts, "slow", 300)
