@@ -221,9 +221,10 @@ def test_the_entry_node_adds_no_write_acks_of_its_own():
     shards.isolate(shards.hosts[4])
     shards.send(entry.host, "SET", "c", "unacknowledged")
     shards.run(50)
+    count = entry.node.engine.executor.unsafe.count
     for name, waits in ((b"KEYS", True), (b"FT.DROPINDEX", False)):
-        need = entry.node.write_acks.requirement_for(
-            session, [name, b"idx"], b"OK", session.write_offset, entry.world.now_ms()
+        need = entry.node.reply_rules.requirement_for(
+            session, [name, b"idx"], b"OK", session.write_offset, count, entry.world.now_ms()
         )
         assert (need is not None) == waits
 
