@@ -41,9 +41,10 @@ def deliver(clients: Clients, port: StandalonePort | None, wait_ms: int, done: C
     clients.host.before_reply()
     clients.waiting.abort()
     deadlines_ms: dict[Draining, int] = dict.fromkeys(port.stop() if port else (), now_ms + wait_ms)
+    unanswered: set[object] = {*clients.waiting.connections}
     for connection in clients:
         connection.lingers = True
-        if connection in clients.waiting.connections:
+        if connection in unanswered:
             connection.close_unanswered()  # It waits for writes that will never be stored.
         else:
             connection.close()
