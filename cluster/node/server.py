@@ -109,18 +109,11 @@ class ServerNode:
         own = Configuration(own_options, acl_text)
         self.file_check = FileCheck(world, server, own, process.sources, self.engine.when_idle)
         self.write_acks = WriteAcks(server, self.engine.executor.unsafe)
-        self.reply_rules = ReplyRules(server, self.engine.executor, self.write_acks)
+        self.reply_rules = rules = ReplyRules(server, self.engine.executor, self.write_acks)
         self.persistence = Persistence(world, self.log, server, self.engine, claims, self)
         self.transfers = Transfers(self)
         hooks = NodeRequestHooks(
-            world,
-            server,
-            self.engine,
-            self.reply_rules,
-            self.write_acks,
-            self.persistence,
-            self.transfers,
-            self,
+            world, server, self.engine, rules, self.write_acks, self.persistence, self.transfers, self
         )
         # The methods are bound directly, because an interpreted wrapper would cost more than they do.
         self.before_requests, self.after_requests = hooks.before_requests, hooks.after_requests
