@@ -87,6 +87,8 @@ class ReplyRules:
             if not reply.startswith(b"ASK "):
                 return None
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
+        if aof_bytes and entry.writes and not entry.is_keyed:
+            self._unsafe.add_unlisted()
         mark = self._unsafe.shown_by(entry, argv, calls)
         if reply is _NULL_ARRAY and entry.name == "exec":
             mark = self._unsafe.latest  # It shows that a watched key has been written.

@@ -113,6 +113,11 @@ class UnsafeWrites(WriteList):
         self._older_keys.clear()
         self._key_bytes = self._older_key_bytes = 0
 
+    def add_unlisted(self) -> None:
+        """Covers what has reached the AOF buffer without propagation, as the stage of an import does."""
+        if self._aof_buffer.data_end_bytes > self.latest.aof_bytes:
+            self.add_all()
+
     def end_batch(self, confirmed: int) -> None:
         """Takes the offset that all in-sync replicas have reached."""
         self._is_batch_open = False

@@ -7,7 +7,15 @@ from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
 from tests.cluster.node.lifecycle.sickness import health
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS
-from tests.cluster.node.simulated import config_set, hold_batches, is_error, power_off, set_fault, start_all
+from tests.cluster.node.simulated import (
+    config_set,
+    formed_cluster,
+    hold_batches,
+    is_error,
+    power_off,
+    set_fault,
+    start_all,
+)
 from tests.cluster.node.standalone.clients import Client, unsharded
 from tests.cluster.node.standalone.routing.cluster import Routed
 
@@ -144,6 +152,20 @@ def test_the_fsyncs_of_a_primary_and_its_replica_overlap():
     began_ms = cluster.simulation.now_ms
     assert cluster.primary.call("RPUSH", KEY, "3") == 4
     assert 200 <= cluster.simulation.now_ms - began_ms < 300
+
+
+@pytest.mark.parametrize("acks", ["auto", "0"])
+def test_each_step_of_an_import_waits_for_the_disk_of_a_primary_without_replicas(acks):
+    cluster = formed_cluster(1, primaries=1, real_defaults=True, cluster_write_acks=acks)
+    (host,) = cluster.hosts
+    importer = Connection(cluster, host)
+    for step in ("START", "COMPLETE", "END"):
+        end_delay = hold_batches(host)
+        importer.send("CLUSTER", "IMPORT", step)
+        cluster.run(200)
+        assert not importer.replies
+        end_delay()
+        assert importer.reply() == b"OK"
 
 
 def lose_unsynced(host):
