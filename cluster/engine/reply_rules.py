@@ -147,7 +147,8 @@ class ReplyRules:
             return self._for_redirect(self._unsafe.latest, has_acks=has_acks) if is_migrating else None
         # Outside cluster mode, only a PING that goes unanswered makes Sentinel replace this node.
         is_probe = core is None and entry.name == "ping" and self._server.health is NodeHealth.DISK_STALLED
-        if not (has_written or is_probe):
+        # The OK of CLIENT REPLY ON is the only reply to the writes before it.
+        if not (has_written or is_probe or (entry.name == "client|reply" and self._stored.is_behind())):
             return None
         need = Requirement(self._fed_bytes())
         need.is_lenient = True

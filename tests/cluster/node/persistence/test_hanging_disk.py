@@ -110,6 +110,16 @@ def test_a_write_needs_an_fsync_that_began_after_it():
     assert node.list_after_power_cut() == [b"a", b"b", b"c"]
 
 
+def test_client_reply_on_is_answered_once_the_silent_writes_are_stored():
+    node = Node()
+    node.host.disk.fault = "hanging-fsync"
+    loader = send(node, "CLIENT REPLY OFF; RPUSH list b; CLIENT REPLY ON")
+    assert not loader.replies
+    node.repair()
+    assert loader.reply() == b"OK"
+    assert node.list_after_power_cut() == [b"a", b"b"]
+
+
 def test_ping_waits_only_once_the_node_is_sick():
     node = Node(cluster_node_timeout="2000")
     writer = hang(node)
