@@ -173,8 +173,10 @@ class ReplyRules:
 
     def _await_writes(self) -> Callable[[], bool]:
         """Returns a function that says whether all writes so far have become safe."""
-        acks, replication, aof_bytes = self._acks, self._replication, self._fed_bytes()
-        offset = acks.await_all_changes() if acks.is_on and replication.primary is None else -1
+        acks, replication = self._acks, self._replication
+        if replication.primary is not None:
+            return lambda: True  # Reads on a replica never wait.
+        aof_bytes, offset = self._fed_bytes(), acks.await_all_changes() if acks.is_on else -1
 
         def is_safe() -> bool:
             is_stored = aof_bytes <= self._stored.end_bytes or replication.aof_failed

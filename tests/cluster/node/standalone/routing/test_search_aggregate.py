@@ -9,6 +9,7 @@ import pytest
 from starling.cluster.commands.search import batches
 from starling.cluster.search.aggregation import cursors, sharded
 from starling.protocol.resp.reader import ReplyReader
+from tests.cluster.node.persistence.durable import Node
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import is_error
 from tests.support.aggregate_requests import AggregateRequests
@@ -214,6 +215,17 @@ def test_the_next_batch_of_a_cursor_waits_for_acks(in_transaction):
     cluster.until(lambda: not held.is_busy, 1000)
     row = primary.call("FT.CURSOR", "READ", "idx", str(cursor))[0][1]
     assert row[1] == (b"doc:2" if in_transaction else b"doc:11")
+
+
+@pytest.mark.usefixtures("_small_batches")
+def test_a_cursor_on_a_replica_does_not_depend_on_its_disk():
+    node = Node(2, repl_diskless_sync_delay="0")
+    replica = node.add_replica()
+    replica.disk.fault = "hanging-fsync"
+    node.client.pipeline(CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(9)))
+    node.cluster.run(200)
+    read = "FT.CURSOR", "READ", "idx", str(replica.call(*CURSOR)[1])
+    assert [replica.call(*read)[0][1] for _ in range(8)] == [[b"__key", b"doc:%d" % n] for n in range(1, 9)]
 
 
 @pytest.mark.usefixtures("_small_batches")
