@@ -258,7 +258,7 @@ class AofWriter:
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
         if self.state == WAITING and fed_bytes > self.durable_bytes:
-            self.durable_bytes, self.has_news = fed_bytes, True
+            self.durable_bytes, self.durable_offset, self.has_news = fed_bytes, 0, True
         if self._write_error and not aof_buffer.pending:
             self._clear_write_error()
 
