@@ -378,7 +378,7 @@ class AofWriter:
             self.store.wait(timeout_ms)
             if not self.store.is_busy:
                 self._write(force=True)
-                self.store.wait(timeout_ms)
+            self.store.wait(timeout_ms)
         finally:
             self._is_blocking = was_blocking
 
