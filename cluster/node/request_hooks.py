@@ -119,8 +119,7 @@ class NodeRequestHooks:
         self._stored.advance(end_bytes, offset)
         self._node.replicas.disk_advanced()  # First, since a client may read from a replica next.
         self._write_acks.disk_advanced()
-        if self._write_acks.is_on:
-            self.replica_acked()
+        self.replica_acked()
 
     def _awaits_base(self) -> bool:
         """Whether this standalone primary was promoted so soon after a full sync that a restart would not
@@ -150,7 +149,11 @@ class NodeRequestHooks:
             cluster.driver.settle()
 
     def replica_acked(self) -> None:
-        """Calls replication_advanced() while slots move. Each move begins with an input to the core."""
+        """Resumes the cursors and the slot moves that wait for acks or the disk. Each move begins with an
+        input to the core.
+        """
+        if self._server.queries.postponed:
+            self._server.queries.resume()
         if self._server.core is not None and self._inputs.value != self._inputs_without_moves:
             self.replication_advanced()
 

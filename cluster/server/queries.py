@@ -18,11 +18,11 @@ class Queries:
         self.waiting: dict[object, None] = {}
         """The long queries that found the account full, oldest first."""
         self.postponed: list[Callable[[], None]] = []
-        """Each is called once, by the next tick, drop of an index or end of a long query."""
+        """Each is called once, by the next tick, ack, fsync, drop of an index or end of a long query."""
         self.visible_slots = -1, 0
         """In a sharded cluster, a count of the core's inputs, and the slots that then had documents."""
         self.await_acks: Callable[[], Callable[[], bool]] = lambda: lambda: True
-        """Returns a test of whether all writes so far may be read, as `cluster-write-acks` demands."""
+        """Returns a test of whether all writes so far are safe from loss, and so may be read."""
 
     def tick(self) -> None:
         self.cursors.expire(self._monotonic_ms())

@@ -218,6 +218,18 @@ def test_the_next_batch_of_a_cursor_waits_for_acks(in_transaction):
 
 
 @pytest.mark.usefixtures("_small_batches")
+def test_a_cursor_reads_on_as_soon_as_its_rows_are_stored():
+    node = Node()
+    node.client.pipeline(CREATE, *(("HSET", f"doc:{number}", "n", "1") for number in range(9)))
+    read = "FT.CURSOR", "READ", "idx", str(node.connect().call(*CURSOR)[1])
+    began_ms = node.cluster.simulation.now_ms
+    for number in range(1, 9):
+        rows = node.client.pipeline(("INCR", "other"), read)[-1]
+        assert rows[0][1] == [b"__key", b"doc:%d" % number]
+    assert node.cluster.simulation.now_ms - began_ms < 100
+
+
+@pytest.mark.usefixtures("_small_batches")
 def test_a_cursor_on_a_replica_does_not_depend_on_its_disk():
     node = Node(2, repl_diskless_sync_delay="0")
     replica = node.add_replica()
