@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from starling.cluster.core.components import Components
+from starling.cluster.core.effects import InSyncChanged
 from starling.cluster.core.steady import Steady
 from starling.protocol.gossip.messages import Ack
 from tests.cluster.core.recorded import formed
@@ -42,3 +43,22 @@ def test_only_an_ack_with_news_reaches_all_components(monkeypatch, field):
     message = replace(ack, **{field: NEWS[field]}) if field else ack
     cluster.core(target).receive(cluster.now_ms, cluster.nodes[source].address, message)
     assert bool(updated) == bool(field)
+
+
+def test_the_server_is_notified_of_a_renewed_read_lease_only_if_it_had_ended():
+    cluster = formed(3)
+    for name in cluster.nodes:
+        cluster.configure(name, "write_acks", 1)
+    core = cluster.core("n1")
+    cluster.run(2000)
+    cluster.effects.clear()
+    cluster.run(2000)
+    assert core.read_lease_ends_ms() > cluster.now_ms
+    assert not cluster.emitted("n1", InSyncChanged)
+
+    cluster.drops = lambda _source, message: isinstance(message, Ack)
+    cluster.until(lambda: core.read_lease_ends_ms() < cluster.now_ms, 1000)
+    cluster.drops = lambda _source, _message: False
+    cluster.effects.clear()
+    cluster.until(lambda: core.read_lease_ends_ms() > cluster.now_ms, 1000)
+    assert cluster.emitted("n1", InSyncChanged)

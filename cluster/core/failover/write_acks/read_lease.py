@@ -177,8 +177,9 @@ class ReadLease:
         if self._needs_voters:
             self._voter_lease_ms = max(self._handed_over_ms, self._voter_lease_ends_ms())
             ends.append(self._voter_lease_ms)
-        if min(ends) != self._ends_ms:
-            self._ends_ms = min(ends)
+        before_ms, self._ends_ms = self._ends_ms, min(ends)
+        # No reply waits for a lease that has not ended, so the server needs no notice of a timely renewal.
+        if self._ends_ms != before_ms and not self._env.now_ms < before_ms < self._ends_ms:
             self._outbox.emit(InSyncChanged())
 
     def _voter_lease_ends_ms(self) -> int:
