@@ -423,7 +423,8 @@ class WriteAcks:
         before = self.acknowledged, self.confirmed
         agreed, proposed = self._agreed(), core.proposed_in_sync or ()
         members = {*(agreed or ())} - {core.me.node_id}
-        joining = self._update_progress(members, now_ms)
+        online, can_change = self._online(), True
+        joining = self._update_progress(members, online, now_ms)
         if agreed is not None:
             others = members.union(proposed, joining) - {core.me.node_id}
             safe = min((self._progress.of(each).offset for each in others), default=self._replication.offset)
@@ -431,23 +432,24 @@ class WriteAcks:
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
                 self.acknowledged, self._is_alone = max(self.acknowledged, safe), not others
-                if self._must_report_writable and members <= self._online():
+                if self._must_report_writable and members <= online:
                     self._report_writable()
                 is_settled = (
                     proposed == agreed and self._can_be_failed_over and not self._must_report_writable
                 )
                 if is_settled and not (joining or members & (self._progress.late | self._progress.leaving)):
                     self._stable_set = list(map(self._progress.of, members))
-        if core.proposed_in_sync == core.agreed_in_sync:
+                    can_change = members != online or core.autopilot.leaving_replica in members
+        if can_change and core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
         if before != (self.acknowledged, self.confirmed):
             self.waiting.release()
 
-    def _update_progress(self, members: set[str], now_ms: int) -> set[str]:
+    def _update_progress(self, members: set[str], online: set[str], now_ms: int) -> set[str]:
         """Finds the late and the stalled replicas. Returns those for which writes wait so that they can join
         the in-sync set.
         """
-        core, progress, online = self._core, self._progress, self._online()
+        core, progress = self._core, self._progress
         assert core is not None
         stalled_ms = max(self._patience_ms, core.settings.node_timeout_ms)
         late_ms = self._timeout_ms if core.settings.acks_alone else self._timeout_ms // 4
@@ -455,6 +457,8 @@ class WriteAcks:
         if not core.settings.acks_alone:
             return set()
         progress.keep_only(online | self._awaited())
+        if online <= members:
+            return set()
         outside = online - members - {core.autopilot.leaving_replica}
         # The margin keeps a replica that is barely fast enough from joining and leaving in turn.
         return {each for each in outside if progress.is_close(each, late_ms * 3 // 4)}

@@ -195,6 +195,8 @@ class VoterChanges:
         members, management = self._members, self._management
         me = self._me.node_id
         shard = {me, *members.replica_index.of(me)} - {self._leaving_id()}
+        if shard == ids and not members.failing:
+            return ids
         size = (management.config.shape if management.config.shape.shards else self._env.settings.shape).size
         # A primary that we have replaced claims its slots until it returns as a replica.
         gone = [
