@@ -42,6 +42,10 @@ class Position:
     offset: int = 0
     ancestors: Ancestors = ()
 
+    def at(self, offset: int) -> Position:
+        """Returns another offset of the same history. It costs a fraction of dataclasses.replace()."""
+        return Position(self.id, offset, self.ancestors)
+
     @property
     def lineage(self) -> Ancestors:
         """All (replication id, offset) pairs of this history, newest first, or () if it is unknown."""

@@ -8,7 +8,6 @@ log a little behind the AOF, but never ahead of it.
 from __future__ import annotations
 
 import contextlib
-from dataclasses import replace
 from functools import partial
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
@@ -36,7 +35,7 @@ class AckLog:
 
     @property
     def last(self) -> Position:
-        return replace(self._named, offset=self._offset)
+        return self._named.at(self._offset)
 
     def read(self) -> Position:
         """Returns the last position in the file, which is empty if the file is missing or unreadable."""
@@ -46,7 +45,7 @@ class AckLog:
             return Position()
         position = parse_position(first)
         intact = (int(each) for each in offsets if each.isdigit() and len(each) < 20)
-        return replace(position, offset=max(position.offset, max(intact, default=0)))
+        return position.at(max(position.offset, max(intact, default=0)))
 
     def append(self, position: Position) -> None:
         """Raises OSError."""
@@ -59,7 +58,7 @@ class AckLog:
     def advance(self, offset: int) -> None:
         """Appends a position with the same ids as the last one. Raises OSError."""
         if self._file is None or self._file.size_bytes > BYTES_MAX:
-            self._begin(replace(self._named, offset=offset))
+            self._begin(self._named.at(offset))
         elif offset != self._offset:
             clear(self._line)
             add_number(self._line, b"", offset, b"\n")

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
@@ -559,7 +559,7 @@ class AofWriter:
         been answered.
         """
         offset = self.synced_position_offset()
-        return Position() if offset < 0 else replace(self.annotations.last, offset=offset)
+        return Position() if offset < 0 else self.annotations.last.at(offset)
 
     def synced_position_offset(self) -> int:
         """Returns the offset of synced_position(), or -1 for an empty one."""

@@ -162,10 +162,13 @@ class AofBacklog:
 
     def trim(self) -> None:
         """Gives up what exceeds `repl-backlog-aof-size`, and the old files that no replica needs."""
-        self._replicas_max = max(
-            self._replicas_max, sum(each.is_online for each in self._server.primary_side.replicas)
-        )
-        self._forget(max(0, bisect_right(self._offsets, self._oldest_offset) - 1))
+        replicas = self._server.primary_side.replicas
+        if len(replicas) > self._replicas_max:
+            self._replicas_max = max(self._replicas_max, sum(each.is_online for each in replicas))
+        outdated = bisect_right(self._offsets, self._oldest_offset) - 1
+        if outdated <= 0 and len(self._increments) <= 1 and not self._folder.retained:
+            return
+        self._forget(max(0, outdated))
         ttl_ms = self._server.options.repl_backlog_ttl * 1000
         while len(self._increments) > 1:
             successor = self._increments[1]

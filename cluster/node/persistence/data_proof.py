@@ -157,7 +157,7 @@ class DataProof:
         return self._inputs.value + self._replication.data_generation + self._aof_buffer.gaps
 
     def tick(self) -> None:
-        self.update()
+        self.aof_synced()  # PINGs in the replication stream advance the position without an fsync.
         self._acks.tick()
         if self._options.appendonly:
             self._writes.report()
