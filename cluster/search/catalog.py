@@ -73,6 +73,8 @@ class Catalog(KeyObserver):
         for index in self._uncounted | self._active:
             self._count(index)
         self._uncounted.clear()
+        if not self.builds.running:
+            return Totals(*self._sums, 0, 0, 100, 0)
         builds, now_ms = self.builds.running.values(), self._environment.database.clock.monotonic_ms()
         loading = sum(each.is_loading for each in builds)
         seconds = max(((now_ms - each.began_ms) // 1000 for each in builds), default=0)
