@@ -138,3 +138,12 @@ def test_keys_of_a_moved_slot_are_kept_once_it_has_begun_to_come_back_key_by_key
     assert core.slot_map.departed & 1
     moving.open(source=moving.target, target=moving.source)
     assert not core.slot_map.departed & 1
+
+
+@pytest.mark.parametrize("delay_ms", [0, 50])
+def test_the_source_learns_of_the_end_without_waiting_for_the_cron(delay_ms):
+    moving = Moving(appendonly="yes", appendfsync="always")
+    moving.run(delay_ms)
+    run_to(moving, moving.target, Phase.READY)
+    moving.until(lambda: not moving.target.node.core.slot_map.migrations)
+    moving.until(lambda: moving.status(moving.source)["state"] == b"completed", timeout_ms=20)
