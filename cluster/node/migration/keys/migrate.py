@@ -293,6 +293,8 @@ class Transfer:
 
     def take_replies(self, until_ms: int) -> None:
         """Blocks the event loop to read replies while they keep arriving, until `until_ms` at the latest."""
+        if self._awaits_fsync:
+            return  # Other clients must not wait for the target's disk.
         world, target = self._host.world, self._target
         while not self._is_over and target.link is not None and world.now_ms() <= until_ms:
             data = world.read_soon(target.link)
