@@ -4,7 +4,7 @@ timer ticks, and executes its effects (requests to send, save or change role) in
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Protocol
 
@@ -24,6 +24,7 @@ from starling.cluster.core.effects import (
     ResolveSeed,
     RoleChanged,
     Send,
+    ServingChanged,
     SetDataAside,
     SlotsChanged,
     Trace,
@@ -68,6 +69,21 @@ _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
 """The actions of the gossip state machine that may run in the middle of a slow command: sending, saving
 nodes.conf and logging. They touch neither the data nor the clients.
 """
+
+
+def _without_repeats(effects: list[Effect]) -> Iterator[Effect]:
+    """Leaves out each ServingChanged that would find nothing new. Every SETSLOT of a pipeline queues one, but
+    the first already sees the core's state after the whole pipeline.
+    """
+    is_applied = False
+    for effect in effects:
+        if type(effect) is ServingChanged:
+            if is_applied:
+                continue
+            is_applied = True
+        elif not isinstance(effect, _EFFECTS_WHILE_BUSY):
+            is_applied &= type(effect) is SlotsChanged and not effect.dropped
+        yield effect
 
 
 class CoreHost(FailureLog, Protocol):
@@ -276,7 +292,7 @@ class CoreDriver:
                 self._run_deferred()
             while effects := self._core.take_effects():
                 self._bus.identify(self._core.me.node_id)  # A reset changes the id.
-                for effect in effects:
+                for effect in _without_repeats(effects):
                     self._execute(effect)
         finally:
             self._settling = False

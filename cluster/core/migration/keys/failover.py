@@ -10,6 +10,7 @@ A primary sends the migrating or importing state of its slots through the replic
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
@@ -20,6 +21,12 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import StillMigrating, Vote
+
+
+def _marks(kind: MarkKind, peer_ids: Mapping[int, str]) -> dict[int, SlotMark]:
+    """Slots share their marks, because this runs for all open slots after each SETSLOT."""
+    shared = {node_id: SlotMark(kind, node_id) for node_id in set(peer_ids.values())}
+    return dict(zip(peer_ids, map(shared.__getitem__, peer_ids.values()), strict=True))
 
 
 @dataclass(eq=False, repr=False)
@@ -40,10 +47,11 @@ class SlotFailover:
         """Returns the migrating and importing slots that this primary must replicate to its replicas."""
         # A successor may take over a slot that was handed over a moment ago. It must redirect, not serve.
         migrating = {**self._slots.handed_over(), **self._slot_map.migrating}
-        marks = {slot: SlotMark(MarkKind.MIGRATING, node_id) for slot, node_id in migrating.items()}
-        for slot, node_id in self._slot_map.importing.items():
-            is_accepted = slotset.contains(self._slot_map.marks.accepted, slot)
-            marks[slot] = SlotMark(MarkKind.ACCEPTED if is_accepted else MarkKind.IMPORTING, node_id)
+        importing, accepted = self._slot_map.importing, self._slot_map.marks.accepted
+        marks = _marks(MarkKind.MIGRATING, migrating) | _marks(MarkKind.IMPORTING, importing)
+        if accepted:
+            assigned = {slot: importing[slot] for slot in slotset.to_slots(accepted) if slot in importing}
+            marks |= _marks(MarkKind.ACCEPTED, assigned)
         return marks
 
     def update(self) -> None:

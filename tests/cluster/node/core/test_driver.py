@@ -196,3 +196,14 @@ def test_during_a_slow_command_only_the_failure_detector_runs() -> None:
     script.driver.receive(TO, probe)
     deferred_message, _role, _serving, new_message = script.events
     assert (deferred_message, new_message) == (("receive", TO, MESSAGE), ("receive", TO, probe))
+
+
+def test_the_slot_changes_of_a_pipeline_are_applied_together() -> None:
+    harmless = [ServingChanged(), SlotsChanged((1,), ()), Trace("notice", "hello"), ServingChanged()]
+    script = Script([*harmless, SlotsChanged((), (2,)), ServingChanged(), InSyncChanged(), ServingChanged()])
+    script.driver.tick()
+    assert script.events[2:] == [
+        *(ServingChanged(), ("notice", "hello")),
+        *(("dropped", (2,)), ServingChanged()),
+        *(InSyncChanged(), ServingChanged()),
+    ]
