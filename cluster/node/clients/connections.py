@@ -367,7 +367,12 @@ class ClientConnection(WaitingConnection):
             elif self._began_offset >= 0:
                 self._begin_wait()
                 return
-            if self._clients.engine.executor.ended_ns > ends_ns and not self._requests.is_empty():
+            if (
+                self._clients.engine.executor.ended_ns > ends_ns
+                and not self._requests.is_empty()
+                # Each time slice of a reshard's pipeline would cost a write of nodes.conf and an fsync.
+                and self.session.last_command != "cluster|setslot"
+            ):
                 self._yield()
                 return
 
