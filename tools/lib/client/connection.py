@@ -167,15 +167,37 @@ class Client:
         return replies
 
     def _exchange(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> list[Any]:
-        data = b"".join(_pack(args) for args in requests)
-        try:
-            self._drop_if_closed()
-            connection = self._connected()
-            self._sent_s = time.monotonic()
-            connection.settimeout(self._timeout_s if timeout_s is None else timeout_s)
-            connection.sendall(data)
-            self.request_count += len(requests)
+        with self._closed_on_error():
+            connection = self._send_pipeline(requests, timeout_s)
             return [self._reply(connection) for _ in requests]
+
+    def begin(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> Callable[[], list[Any]]:
+        """Sends a pipeline, and returns a function that reads its replies. The caller must call that, or
+        close the connection, before the next request. Both steps raise UnreachableError.
+        """
+        with self._closed_on_error():
+            connection = self._send_pipeline(requests, timeout_s)
+
+        def read() -> list[Any]:
+            with self._closed_on_error():
+                return [self._reply(connection) for _ in requests]
+
+        return read
+
+    def _send_pipeline(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> socket.socket:
+        data = b"".join(_pack(args) for args in requests)
+        self._drop_if_closed()
+        connection = self._connected()
+        self._sent_s = time.monotonic()
+        connection.settimeout(self._timeout_s if timeout_s is None else timeout_s)
+        connection.sendall(data)
+        self.request_count += len(requests)
+        return connection
+
+    @contextmanager
+    def _closed_on_error(self) -> Iterator[None]:
+        try:
+            yield
         except TimeoutError as error:
             self.close()
             raise UnreachableError(f"{show(self.address)} does not answer") from error

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 from itertools import groupby
 
 from starling.protocol.gossip.usage import CACHE_MOVES
-from starling.tools.lib.client.connection import info, show
+from starling.tools.lib.client.connection import ServerError, info, show
 from starling.tools.lib.client.waiting import clock_s, sleep_unless, wait_until
 from starling.tools.lib.console.progress import MoveProgress
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
@@ -95,8 +95,8 @@ def move_slots(
     `report` gets the reason for key-by-key moves when `method` is AUTO. Raises MoveError on failure; its
     message names the slots and how to continue. Raises AdminError if `starling fix` is running.
     """
-    with exclusive_operation(cluster, "move"):
-        mover = _Mover(cluster, progress, Transfer(cluster, progress, batch), moves, pace or Pace())
+    with exclusive_operation(cluster, "move"), closing(Transfer(cluster, progress, batch)) as transfer:
+        mover = _Mover(cluster, progress, transfer, moves, pace or Pace())
         for route, route_moves in groupby(moves, lambda one: (one.source_id, one.target_id)):
             mover.move_route([move.slot for move in route_moves], *route, method, report)
 
@@ -118,6 +118,7 @@ class _Mover:
         self._next_start_s = 0.0
         self._cache_bytes = 0
         """The maxmemory of the current target if it evicts keys, and otherwise 0."""
+        self._is_starling: dict[str, bool] = {}
         self._moved: set[int] = set()
         self._opened: set[int] = set()
         """The slots whose migration this process has begun, by either method."""
@@ -285,7 +286,8 @@ class _Mover:
             raise SlotTakenError(next(iter(taken.values())))
         self._opened.update(slots)
         ours = [slot for slot in slots if slot not in taken]
-        self._transfer.run(ours, source, target)
+        volumes = [self._pace.volumes.get(slot, Volume()) for slot in ours]
+        self._transfer.run(ours, source, target, volumes if self._migrates_concurrently(source) else ())
         conflicts = list(self._transfer.conflicts.values())
         self._moved.update(set(ours) - {conflict.slot for conflict in conflicts})
         if conflicts:
@@ -293,6 +295,13 @@ class _Mover:
         if taken:
             self._withdraw([slot for slot in taken if slot in target.importing], target)
             raise SlotTakenError(next(iter(taken.values())))
+
+    def _migrates_concurrently(self, source: Member) -> bool:
+        if source.id not in self._is_starling:
+            with suppress(ServerError):
+                fields = info(self._cluster.client(source), "server")
+                self._is_starling[source.id] = "starling_version" in fields
+        return self._is_starling.get(source.id, False)
 
     def _primary(self, planned_id: str) -> Member:
         """Returns the current primary of the given node's shard, with its slot state freshly read."""

@@ -17,9 +17,11 @@ from starling.tools.lib.client.waiting import clock_s
 from starling.tools.lib.console.progress import MoveProgress
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.migration.conflicts import Conflict, OnConflict, read_copy
+from starling.tools.lib.migration.migrate_pool import MigratePool, connections_for, is_busy_key
 from starling.tools.lib.nodes.keyspace import count_in_slots, databases, in_database
 from starling.tools.lib.nodes.retry import UnstableClusterError, require_serving
 from starling.tools.lib.nodes.saving import await_save
+from starling.tools.lib.nodes.slot_usage import Volume
 from starling.tools.lib.nodes.topology import Cluster, Member, view
 
 BATCH_KEYS = 100
@@ -82,15 +84,25 @@ class Transfer:
         nodes.
         """
         self._emptied_at: dict[int, str] = {}
+        self._pool = MigratePool(cluster.access)
+        self._connections = 1
 
-    def run(self, slots: Sequence[int], source: Member, target: Member) -> None:
+    def close(self) -> None:
+        self._pool.close()
+
+    def run(
+        self, slots: Sequence[int], source: Member, target: Member, volumes: Sequence[Volume] = ()
+    ) -> None:
         """Migrates the slots from `source` to `target`. A slot stays MIGRATING if one of its keys has
-        different values on the two nodes.
+        different values on the two nodes. Given the slots' `volumes`, it runs several MIGRATE commands at
+        once, and the caller must close() this object.
 
         `source.slots` and `target.slots` must be up to date. Raises ServerError, UnreachableError or
         UnstableClusterError.
         """
         self.conflicts = {name: one for name, one in self.conflicts.items() if one.slot not in slots}
+        is_concurrent = volumes and not self._pool.has_failed
+        self._connections = connections_for(volumes, self._batch) if is_concurrent else 1
         started_s = clock_s()
         self.open(slots, source, target)
         # If a slot was handed over and its source then failed over, the new source's keys are stale.
@@ -136,16 +148,22 @@ class Transfer:
         """
         client = self._cluster.client(source)
         while slots:
-            count = self._batch + len(self.conflicts)
-            requests = [("CLUSTER", "GETKEYSINSLOT", slot, count) for slot in slots]
-            batches = {
+            # A few large slots also keep all connections busy.
+            count = self._batch * max(self._connections // len(slots), 1)
+            requests = [("CLUSTER", "GETKEYSINSLOT", slot, count + len(self.conflicts)) for slot in slots]
+            found = {
                 slot: keys
                 for slot, listed in zip(slots, checked(in_database(client, database, requests)), strict=True)
-                if (keys := [key for key in listed if (database, key) not in self.conflicts][: self._batch])
+                if (keys := [key for key in listed if (database, key) not in self.conflicts][:count])
             }
-            slots = list(batches)
-            busy = self._migrate(database, list(batches.values()), source, target)
-            for (slot, keys), is_busy in zip(batches.items(), busy, strict=True):
+            slots = list(found)
+            batches = [
+                (slot, keys[start : start + self._batch])
+                for slot, keys in found.items()
+                for start in range(0, len(keys), self._batch)
+            ]
+            busy = self._migrate(database, [keys for _, keys in batches], source, target)
+            for (slot, keys), is_busy in zip(batches, busy, strict=True):
                 if is_busy:
                     self._migrate_singly(slot, database, keys, source, target)
 
@@ -162,8 +180,12 @@ class Transfer:
         requests = [[*head, *options, "KEYS", *keys] for keys in batches]
         sent = [{(database, key) for key in keys} - self._in_doubt for keys in batches]
         self._in_doubt.update(*sent)
-        replies = in_database(self._cluster.client(source), database, requests, timeout_s=REPLY_TIMEOUT_S)
-        busy = [isinstance(reply, ServerError) and "BUSYKEY" in reply.reply for reply in replies]
+        client = self._cluster.client(source)
+        if min(self._connections, len(requests)) > 1 and not database:
+            replies = self._pool.run(client, requests, self._connections, REPLY_TIMEOUT_S)
+        else:
+            replies = in_database(client, database, requests, timeout_s=REPLY_TIMEOUT_S)
+        busy = list(map(is_busy_key, replies))
         for keys, names, reply, is_busy in zip(batches, sent, replies, busy, strict=True):
             if is_busy:
                 self._in_doubt -= names

@@ -1,0 +1,80 @@
+"""Tests that the slots of a key-by-key reshard share their fsyncs and their writes of nodes.conf."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from starling.testing import Cluster, Options
+from starling.tools.lib.client.connection import config, info
+from starling.tools.lib.histories.recording import tag_of
+from starling.tools.lib.migration.migrate_pool import CONNECTIONS_MAX, connections_for
+from starling.tools.lib.nodes.slot_usage import Volume
+from starling.tools.lib.nodes.topology import view
+
+KEYS = 2500
+
+
+@pytest.mark.parametrize(
+    ("volume", "count"),
+    [
+        (Volume(), CONNECTIONS_MAX),
+        (Volume(10**6, 10**8), CONNECTIONS_MAX),
+        (Volume(1000, 10**7), 4),
+        (Volume(1, 2**20), 4),
+        (Volume(1, 10**8), 1),
+    ],
+)
+def test_the_slot_with_the_largest_batch_limits_the_connections(volume, count):
+    assert connections_for([Volume(1, 10), volume], batch=100) == count
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    directives = {"appendonly": "yes", "appendfsync": "always"}
+    with Cluster(tmp_path, Options(replicas=0, node_timeout_ms=15_000, directives=directives)) as running:
+        yield running
+
+
+def move_a_large_slot(cluster, prepare):
+    """Returns the number of connections on which the source has sent keys."""
+    source, target = cluster.nodes[:2]
+    tag = tag_of(min(view(source.admin)[0].slots))
+    source.admin.call("MSET", *(arg for number in range(KEYS) for arg in (f"{tag}{number}", number)))
+    prepare(source, target)
+    cluster.move_slots(1, source, target, "keys")
+    assert (source.admin.call("DBSIZE"), target.admin.call("DBSIZE")) == (0, KEYS)
+    return int(info(source.admin, "stats")["migrate_cached_sockets"])
+
+
+@pytest.mark.e2e
+def test_several_migrate_commands_run_at_once(cluster):
+    assert move_a_large_slot(cluster, lambda *_: None) > 1
+
+
+@pytest.mark.e2e
+@pytest.mark.parametrize("side", [0, 1], ids=["source", "target"])
+def test_a_node_near_maxclients_still_moves_its_keys(cluster, side):
+    def limit(*nodes):
+        admin = nodes[side].admin
+        admin.call("CONFIG", "SET", "maxclients", int(info(admin, "clients")["connected_clients"]) + 4)
+
+    assert move_a_large_slot(cluster, limit) < CONNECTIONS_MAX
+
+
+@pytest.mark.e2e
+def test_a_pipeline_of_setslot_shares_its_write_of_nodes_conf(cluster):
+    source, target = cluster.nodes[:2]
+
+    path = Path(config(target.admin, "dir")) / "nodes.conf"
+
+    def version():
+        target.admin.call("CLUSTER", "SAVECONFIG")
+        return int(re.search(r" version \w+/(\d+)/", path.read_text())[1])
+
+    owner, before = view(source.admin)[0], version()
+    slots = sorted(owner.slots)[:256]
+    target.admin.call_all([("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id) for slot in slots])
+    assert version() - before <= 6
