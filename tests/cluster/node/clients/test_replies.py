@@ -14,7 +14,7 @@ def take():
 
     def take(queue, *, acknowledged=-1, confirmed=-1, stored_bytes=0, now_ms=0):
         node.write_acks.acknowledged, node.write_acks.confirmed = acknowledged, confirmed
-        node.server.stored.end_bytes = stored_bytes
+        node.server.stored.advance(stored_bytes, 0)
         queue.advance(node.reply_rules, now_ms)
         data = b"".join(queue.ready.references.take_pieces(queue.buffer()))
         queue.drop_ready()
