@@ -78,7 +78,8 @@ class AofStore:
 
     def wait(self, timeout_ms: int | None) -> None:
         """Blocks the event loop until the batch has ended, or for at most this long."""
-        self._start_if_current(self._data)
+        if self.is_busy and not self._has_started:
+            self._start()
         if self._file is not None:
             self._file.await_store(timeout_ms)
 
