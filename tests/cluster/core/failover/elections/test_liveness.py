@@ -164,7 +164,8 @@ def test_a_new_replica_takes_the_place_of_a_stalled_one():
     assert shard.primary.call("GET", IN_DOUBT) == b"new"
 
 
-def test_a_replaced_primary_takes_over_again_if_its_successor_dies_while_it_is_away():
+def test_a_replaced_primary_waits_for_a_successor_that_has_died_while_it_was_away():
+    """The successor may have shown writes that had not reached the old primary's disk."""
     shard = Shard(cluster_write_acks="1")
     shard.write()
     shard.primary.world.pause()
@@ -177,7 +178,8 @@ def test_a_replaced_primary_takes_over_again_if_its_successor_dies_while_it_is_a
     shard.run(TIMEOUT_MS)
     shard.primary.world.resume()
     shard.until(lambda: shard.primary.node.core.me.is_replica, TIMEOUT_MS)
-    shard.until(lambda: owns_slots(shard.primary), 4 * TIMEOUT_MS)
+    shard.run(4 * TIMEOUT_MS)
+    assert not owns_slots(shard.primary)
     shard.replica.start()
     shard.assert_nothing_lost()
 
