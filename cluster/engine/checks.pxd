@@ -27,6 +27,7 @@ cpdef object check_restart_verified(Server server, Request request)
 cpdef object check_memory(Server server, Request request)
 cpdef object limit_tracking_table(Server server, Request request)
 cpdef object check_disk_errors(Server server, Request request)
+cdef bint _may_write(Request request) except -1
 cpdef object check_disk_backlog(Server server, Request request)
 cpdef object check_min_replicas(Server server, Request request)
 cpdef object check_read_only_replica(Server server, Request request)

@@ -338,12 +338,14 @@ def check_disk_errors(server: Server, request: Request) -> Reply:
     )
 
 
+def _may_write(request: Request) -> bool:
+    """A script counts too, because it cannot wait at its first write."""
+    return request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
+
+
 def check_disk_backlog(server: Server, request: Request) -> Reply:
-    """Postpones writes while too many wait for the disk. A script cannot wait at its first write."""
-    if not server.stored.is_full:
-        return PASS
-    may_write = request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
-    return LATER if may_write else PASS
+    """Postpones writes while too many wait for the disk."""
+    return LATER if server.stored.is_full and _may_write(request) else PASS
 
 
 def check_min_replicas(server: Server, request: Request) -> Reply:
@@ -353,9 +355,8 @@ def check_min_replicas(server: Server, request: Request) -> Reply:
         and not is_unused(server)
         and request.entry.name != "cluster|importapply"
     ):
-        # A script cannot wait at its first write, and if it got stuck, no replica could sync any more.
-        may_write = request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
-        if may_write and server.awaits_in_sync_replicas:
+        # If a script got stuck here, no replica could sync any more.
+        if _may_write(request) and server.awaits_in_sync_replicas:
             return LATER
         if request.any("write"):
             return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")
