@@ -373,7 +373,7 @@ class Migrations:
 
     def aof_synced(self) -> None:
         self.saver.update()
-        # The removal of the last record must be durable too, before the source is told of it.
+        # The removal of the last record must be durable too, before the source learns of it.
         if self._core.slot_map.migrations or not self._records.are_reported:
             self.replication_advanced()
             self._hooks.after_requests()
