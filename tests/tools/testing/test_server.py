@@ -38,10 +38,6 @@ def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The folder in which this process and its children create temporary folders."""
     folder = tmp_path / "temporary files"
     folder.mkdir()
-    # The port ranges are locked with files in the temporary folder, and other tests must see those locks.
-    for block in range(16):
-        name = f"starling-ports-{block}.lock"
-        (folder / name).symlink_to(Path(tempfile.gettempdir(), name))
     monkeypatch.setenv("TMPDIR", str(folder))
     monkeypatch.setattr(tempfile, "tempdir", str(folder))
     return folder

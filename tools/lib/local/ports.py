@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import fcntl
 import os
 import random
 import socket
-import tempfile
 from collections.abc import Callable
-from pathlib import Path
 from threading import Lock
 
 from starling.tools.lib.errors import AdminError
@@ -130,20 +127,15 @@ os.register_at_fork(after_in_child=_forget_block)
 
 
 def _claim_block() -> int:
-    """Reserves a range of BLOCK_SIZE ports with a lock file until this process exits, and returns the range's
-    index.
+    """Reserves a range of BLOCK_SIZE ports until this process exits, and returns the range's index.
 
-    Without the lock, another process could start a server on the port of a node that is briefly down. That
-    server would answer the node's clients, and acknowledge writes that the cluster never receives.
+    Otherwise another process could start a server on the port of a node that is briefly down. That server
+    would answer the node's clients, and acknowledge writes that the cluster never receives. The lock is a UDP
+    port, because all processes that share the ports see it, whatever their user or temporary folder.
     """
     for block in range(BLOCK_COUNT):
-        path = Path(tempfile.gettempdir()) / f"starling-ports-{block}.lock"
-        with contextlib.suppress(OSError):
-            lock = os.open(path, os.O_CREAT | os.O_WRONLY, 0o600)
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except OSError:
-                os.close(lock)
-                continue
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as lock, contextlib.suppress(OSError):
+            lock.bind(("127.0.0.1", FIRST - 1 - block))
+            lock.detach()
             return block
     raise AdminError(f"all {BLOCK_COUNT} port blocks are locked by other processes")

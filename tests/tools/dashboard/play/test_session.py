@@ -37,11 +37,11 @@ def playground(folder: Path) -> Iterator[tuple[int, list[int]]]:
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=own
     ) as process:
         assert process.stdout is not None
-        assert any("http://127.0.0.1:" in line for line in process.stdout)
+        assert process.stderr is not None
+        assert any("http://127.0.0.1:" in line for line in process.stdout), process.stderr.read()
         yield port, [int(file.read_text()) for file in folder.glob("starling-play-*/*/node.pid")]
         process.send_signal(signal.SIGHUP)
         assert process.wait(30) == 0
-        assert process.stderr is not None
         assert process.stderr.read() == ""
 
 

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import sys
@@ -12,9 +13,14 @@ from starling.tools.lib.local.ports import BLOCK_SIZE, FIRST, free_port, require
 PROGRAM = "from starling.tools.lib.local.ports import free_port; print(free_port(), flush=True); input()"
 
 
-def test_each_process_gets_its_own_block_of_ports() -> None:
+def test_each_process_gets_its_own_block_of_ports_whatever_its_temporary_folder(tmp_path_factory) -> None:
     others = [
-        subprocess.Popen([sys.executable, "-c", PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        subprocess.Popen(
+            [sys.executable, "-c", PROGRAM],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=os.environ | {"TMPDIR": str(tmp_path_factory.mktemp("own"))},
+        )
         for _ in range(2)
     ]
     try:
