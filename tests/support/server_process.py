@@ -50,7 +50,7 @@ class ServerProcess:
         stated = _stated(config or "") | ({"save"} if real_defaults else set())
         self._defaults = {name: value for name, value in _DEFAULTS.items() if name not in stated}
         if files:
-            shutil.copytree(files, folder, ignore=shutil.ignore_patterns("node.*", "*.conf*"))
+            shutil.copytree(files, folder, ignore=shutil.ignore_patterns("node.*", "*.conf*", "*.tmp"))
         folder.mkdir(exist_ok=True)
         self._dir.log.touch()
         if config is not None:
