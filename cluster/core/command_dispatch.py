@@ -168,6 +168,7 @@ class CommandDispatch:
                 self._to.bursts.reveal()
             case reports.MarksLoaded():
                 self._to.slot_failover.marks_loaded()
+                self._to.slot_claims.marks_loaded()
                 self._to.atomic.inherit_replicated()
             case reports.MarksReplicated():
                 self._to.slot_claims.replicated(command.slots)

@@ -120,7 +120,7 @@ class Slots:
         peer = self._members.get(fact.node_id)
         if peer is None or not _is_news(peer, fact):
             return False
-        previous = peer.claim_fact()
+        previous, left_to_us = peer.claim_fact(), self._left_to_us(peer, fact)
         before = peer.claims | (peer.owned if fact.primary_id else 0)
         epoch_changed = peer.config_epoch != fact.config_epoch
         # A reshard between two other shards sends a claim for every slot, and nodes.conf can be large.
@@ -146,6 +146,8 @@ class Slots:
         successor = self._members.get(fact.primary_id or peer.node_id)
         if peer.is_replica:
             self._states.change_holder(peer.node_id, successor.node_id if successor is not None else None)
+        if left_to_us:
+            self.claim(left_to_us)
         self._expect(successor, without(before, peer.claims))
         changed = before | peer.claims if epoch_changed else before ^ peer.claims
         # With write acks, a majority must grant the epoch. It would otherwise take all the slots back from a
@@ -156,13 +158,29 @@ class Slots:
             and not self._settings.write_acks
         ):
             self._outbid(peer, changed)
-        self.resolve(changed)
+        self.resolve(changed, successor=peer if self._has_replaced_us(peer, previous) else None)
         self._note_stale(peer)
         self._config_epoch.settle_collision(peer)
         if not (epoch_changed or peer.is_replica or self._settings.write_acks):
             self._report_dropped(peer, previous)
         self._recover_forgotten()
         return True
+
+    def _has_replaced_us(self, peer: Peer, previous: ClaimFact) -> bool:
+        """Whether a replica of ours has won an election. It may not claim the slots that we gained last, but
+        it has acknowledged writes to them, so we must not keep those either.
+        """
+        me = self._me
+        is_promoted = previous.primary_id == me.node_id and bool(peer.claims & me.owned)
+        return is_promoted and bool(self._settings.write_acks) and self._members.supersedes(peer, me)
+
+    def _left_to_us(self, peer: Peer, fact: ClaimFact) -> int:
+        """Returns the slots that our former primary still owned when it became our replica."""
+        me = self._me
+        is_follower = (
+            fact.primary_id == me.node_id and not me.is_replica and peer.config_epoch < me.config_epoch
+        )
+        return peer.owned if is_follower and self._members.same_shard(peer, me) else 0
 
     def _report_dropped(self, peer: Peer, previous: ClaimFact) -> None:
         """Returns a member's previous claim to it, if it may have forgotten some slots (forgotten.py)."""
@@ -237,11 +255,11 @@ class Slots:
         self._states.apply(SlotEvent.OWNER_UPDATED, claimed)
         self.resolve(claimed, leaving=peer)
 
-    def resolve(self, changed: int, leaving: Peer | None = None) -> None:
+    def resolve(self, changed: int, leaving: Peer | None = None, *, successor: Peer | None = None) -> None:
         """Recomputes the owners of the slots in the bitmap `changed`.
 
         If this node loses slots, it stops claiming them. If its shard loses its last slot, it may become a
-        replica of the new owner.
+        replica of the new owner. With a `successor`, it becomes that node's replica whatever it has left.
         """
         changed = without(changed, self._states.slots_in(OVERRIDDEN))
         if not changed:
@@ -250,6 +268,11 @@ class Slots:
         primary = self._members.my_primary()
         primary_slots_before = primary.owned if primary is not None else 0
         self._move(changed, self._winners(changed), leaving)
+        if successor is not None and self._me.owned:
+            rest = self._me.owned
+            self._members.set_my_claims(0)
+            self._expect(successor, rest)
+            self._move(rest, self._winners(rest))
         self._after_resolving(mine_before, primary, primary_slots_before)
 
     def _winners(self, slots: int) -> dict[str, int]:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from starling.cluster.core.data.slot_marks import MarkKind
 from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
@@ -39,7 +40,15 @@ class SlotClaims:
     _grants: EpochGrants
 
     def __post_init__(self) -> None:
-        self._replicated = 0
+        self._replicated = self._interrupted = 0
+
+    def marks_loaded(self) -> None:
+        """A restarted primary claims nothing yet, because its data may be old. The source will repeat its
+        hand-over message, unless it has released the slot to our former primary. The slot then has no owner.
+        """
+        marks = self._slot_map.replicated_marks.items()
+        self._interrupted = slotset.from_slots(slot for slot, mark in marks if mark.kind is MarkKind.ACCEPTED)
+        self._slot_map.marks.drop_accepted(slotset.ALL_SLOTS)
 
     def replicated(self, slots: int) -> None:
         """Records that our in-sync replicas know of SETSLOT NODE for these slots, so we may announce them."""
@@ -49,6 +58,8 @@ class SlotClaims:
         """Takes ownership of the slots that SETSLOT NODE has assigned to this node, once our replicas and a
         majority of primaries allow it. Called after every message, command and timer.
         """
+        if self._interrupted:
+            self._resume_interrupted()
         if self._slot_map.marks.accepted:
             self._drop_outdated()
         self._replicated &= self._slot_map.marks.accepted
@@ -60,6 +71,12 @@ class SlotClaims:
             self._grants.cancel()
             self._config_epoch.take_greatest()
             self._slots.claim(self._slot_map.marks.accepted, imported=True)
+
+    def _resume_interrupted(self) -> None:
+        self._interrupted &= slotset.from_slots(self._slot_map.importing)
+        if unowned := self._interrupted & self._slot_map.uncovered:
+            self._interrupted ^= unowned
+            self._slots.accept(unowned)
 
     def _drop_outdated(self) -> None:
         """Gives up a slot assigned by SETSLOT NODE if it is no longer importing or a third shard owns it."""

@@ -5,7 +5,7 @@ A primary sends the migrating or importing state of its slots through the replic
 
 - The promoted replica inherits the migrating and importing states.
 - The other node in the migration continues it with the new primary.
-- The old primary steps down even if it had no slot to lose. The new one takes any slots that it still owns.
+- The old primary steps down even if it had no slot to lose, and the new one takes any that it still owns.
 """
 
 from __future__ import annotations
@@ -73,8 +73,6 @@ class SlotFailover:
         """
         if not self._me.is_replica and (count := self._open_marked_slots()):
             self._outbox.trace("notice", f"Reopened {count} slots that are open in the append only file")
-        # The loaded data may be old, so claim nothing yet. The source will repeat its hand-over message.
-        self._slot_map.marks.drop_accepted(slotset.ALL_SLOTS)
 
     def _open_marked_slots(self) -> int:
         """Applies the marks from the replication stream or the AOF, and returns how many slots changed."""
