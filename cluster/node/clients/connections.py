@@ -52,6 +52,8 @@ BACKED_UP_BYTES: Final = 1 << 16
 """With more unsent output, a routed client's replies stay on their nodes."""
 SLICE_NS: Final = 2_000_000
 """How long one client's pipeline may run before other clients are served."""
+_SETSLOT_SLICE_NS: Final = 50_000_000
+"""Each time slice of a reshard's pipeline costs a write of nodes.conf and an fsync, so it is longer."""
 RECHECK_NS: Final = 1_000_000
 """The minimum interval between two checks that this node did not lose its slots while suspended or busy."""
 _SENTINEL_LIMITS: Final = Limits(SENTINEL_BYTES_MAX, SENTINEL_BYTES_MAX, 2 * SUBSCRIPTIONS_MAX)
@@ -370,8 +372,10 @@ class ClientConnection(WaitingConnection):
             if (
                 self._clients.engine.executor.ended_ns > ends_ns
                 and not self._requests.is_empty()
-                # Each time slice of a reshard's pipeline would cost a write of nodes.conf and an fsync.
-                and self.session.last_command != "cluster|setslot"
+                and (
+                    self.session.last_command != "cluster|setslot"
+                    or self._clients.engine.executor.ended_ns > ends_ns + _SETSLOT_SLICE_NS
+                )
             ):
                 self._yield()
                 return
