@@ -11,6 +11,7 @@ from starling.tools.lib.health.findings import Remedy
 from starling.tools.lib.health.reports import NodeReport
 
 _STOP_WRITES = "stop-writes-on-bgsave-error"
+_WRITE_ACKS = "cluster-write-acks"
 FIRST_AID = {"appendonly": "yes", _STOP_WRITES: "yes", "appendfsync": "always"}
 """The directives that first aid sets to `no`, with the values to assume if they cannot be read."""
 _NO_DISK_FAULTS = ("allocate memory", "by signal")
@@ -41,7 +42,8 @@ def disk_remedies(
         action = "Hand over to a healthy replica, unless cluster-sick-failover does so first"
         yield Remedy(action, f"starling failover {show(healthy[0].address)}")
     yield disk_repair(primary, needs_save=health == "save-failed")
-    yield from _first_aid(primary, node, health)
+    if primary.slots:  # A replica's disk holds up no write for long.
+        yield from _first_aid(primary, node, health)
 
 
 def disk_repair(member: MemberStatus, *, needs_save: bool) -> Remedy:
@@ -63,9 +65,17 @@ def _first_aid(primary: MemberStatus, node: NodeReport, health: str) -> Iterator
         names = [_STOP_WRITES]
     before = {name: values[name] or FIRST_AID[name] for name in names if is_protecting(name, values)}
     if before:
-        entry = show(primary.address)
-        command = f"starling config set {entry} {' '.join(f'{name} no' for name in before)}"
-        yield Remedy("Accept writes without the disk", command, f"{loss}, if a whole shard restarts")
+        entry, changes, event = (
+            show(primary.address),
+            [f"{name} no" for name in before],
+            "a whole shard restarts",
+        )
+        if health == "disk-stalled" and (acks := node.directive(_WRITE_ACKS) or "0") != "0":
+            # With write acks, a node first records on its disk that it no longer fsyncs.
+            before[_WRITE_ACKS], event = acks, "a primary fails"
+            changes.insert(0, f"{_WRITE_ACKS} 0")
+        command = f"starling config set {entry} {' '.join(changes)}"
+        yield Remedy("Accept writes without the disk", command, f"{loss}, if {event}")
         yield from (replace(each, follows=True) for each in way_back(entry, before))
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.cluster.node.lifecycle.durable import running
 from tests.cluster.node.lifecycle.sickness import (
     COUNTER,
     ENDLESS,
@@ -191,6 +192,27 @@ def test_each_remedy_for_a_disk_brings_writes_back(starling, kind, fault, part):
     cluster.write()
     still_hangs = cluster.owner().disk.fault == "hanging-fsync"
     assert still_hangs or not status_of(starling, cluster)["problems"]
+
+
+def test_first_aid_brings_writes_back_while_all_disks_hang_with_the_defaults(starling):
+    cluster = running()
+    for host in cluster.hosts:
+        host.disk.fault = "hanging-fsync"
+    cluster.send(cluster.primary.host, "INCR", COUNTER)
+    cluster.until(lambda: cluster.primary.node.server.sickness, 10_000)
+    follow(starling, cluster, remedy(starling, cluster, "without the disk"))
+    cluster.write()
+    assert cluster.owner().disk.fault == "hanging-fsync"
+
+
+def test_one_sick_replica_is_no_reason_to_run_without_the_disks(starling):
+    cluster = running()
+    cluster.replica.disk.fault = "hanging-fsync"
+    cluster.write()
+    cluster.until(lambda: cluster.replica.node.server.sickness, 10_000)
+    shown = starling(cluster, f"status {at(cluster.primary)}").out
+    assert "Repair its disk" in shown
+    assert "without the disk" not in shown
 
 
 def test_resuming_the_named_replica_ends_an_outage(starling):
