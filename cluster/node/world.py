@@ -11,6 +11,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Literal, NamedTuple, NoReturn, Protocol
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
 from starling.cluster.server.memory_accounting import Allocated
@@ -177,11 +178,17 @@ class AppendFile(Protocol):
         """Fsyncs in the background without a new descriptor, then calls `done` with "" or an error."""
 
     def store_soon(
-        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+        self,
+        data: bytearray,
+        other: AppendFile | None,
+        attachments: list[Attachment],
+        done: Callable[[Exception | None, bool], None],
     ) -> None:
         """Appends data and fsyncs this file and `other`, all in the background. `done` gets the error, after
         which none of the data remains, and whether the write itself succeeded. Until then, nothing else may
         be written. Closing the file cancels the call of `done`. Raises OSError if nothing could be started.
+
+        At most two attachments are written after the fsyncs, if those succeed and their files are open.
         """
 
     def await_store(self, timeout_ms: int | None) -> None:

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import cast
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.os.append_write import write_buffer
 from starling.cluster.node.os.files import OsFiles, folder_of
 from starling.cluster.node.os.store_thread import StoreThread, StoreThreads
@@ -39,6 +40,7 @@ class OsAppendFile:
         self._in_background, self._threads = in_background, threads
         self._thread: StoreThread | None = None
         self._other: OsAppendFile | None = None
+        self._attachments: list[Attachment] | None = None
         self._stored: Callable[[Exception | None, bool], None] | None = None
         self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_direct = calls.write is os.write and calls.is_main_thread()
@@ -100,7 +102,11 @@ class OsAppendFile:
         return self._syncs > 0 if self._thread is None else not self._thread.has_ended(0)
 
     def store_soon(
-        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+        self,
+        data: bytearray,
+        other: AppendFile | None,
+        attachments: list[Attachment],
+        done: Callable[[Exception | None, bool], None],
     ) -> None:
         assert self._threads is not None
         if self._is_torn:
@@ -111,7 +117,11 @@ class OsAppendFile:
         job.other_descriptor = -1
         if self._other is not None:
             job.other_descriptor, job.other_size_bytes = self._other._descriptor, self._other.size_bytes
+        self._attachments = attachments = [each for each in attachments if _file_of(each)._is_ready()]
+        job.attach([(_file_of(each)._descriptor, each.data) for each in attachments])
         thread.start(self._store_ended)
+        for each in attachments:
+            _file_of(each)._begin_sync()
         self._thread, self._stored, self.size_bytes = thread, done, job.size_bytes
         self._begin_sync()
         if self._other is not None:
@@ -127,8 +137,24 @@ class OsAppendFile:
         self._end_sync()
         if other is not None:
             other._end_sync()
+        attachments, self._attachments = self._attachments or [], None
+        for index, each in enumerate(attachments):
+            _file_of(each)._attachment_ended(each, -1 if number else job.attachment_error(index))
+        job.attach([])
         if done is not None and not self._is_closed:
             done(OSError(number, os.strerror(number)) if number else None, job.is_written)
+
+    def _is_ready(self) -> bool:
+        """The owner of a torn file writes for itself, and so truncates it."""
+        return not (self._is_closed or self._is_torn)
+
+    def _attachment_ended(self, attachment: Attachment, error_number: int) -> None:
+        attachment.error_number = error_number
+        if error_number > 0:
+            self._take_back(0)
+        elif not error_number:
+            self.size_bytes += len(attachment.data)
+        self._end_sync()
 
     def await_store(self, timeout_ms: int | None) -> None:
         if self._thread is not None:
@@ -166,3 +192,8 @@ class OsAppendFile:
         # The descriptor is released even if close() fails, and only fsync guarantees durability.
         with contextlib.suppress(OSError):
             self._calls.close(self._descriptor)
+
+
+def _file_of(attachment: Attachment) -> OsAppendFile:
+    file: OsAppendFile = attachment.file  # type: ignore[assignment]
+    return file

@@ -20,6 +20,15 @@ class StoreJob:
         self.data = bytearray()
         self.size_bytes = self.other_size_bytes = self.error_number = 0
         self.is_written = False
+        self._attachments: list[tuple[int, bytearray]] = []
+        self._attachment_errors = [0, 0]
+
+    def attach(self, writes: list[tuple[int, bytearray]]) -> None:
+        """Sets up to two descriptors, and what to append to each after the fsyncs."""
+        self._attachments = writes
+
+    def attachment_error(self, index: int) -> int:
+        return self._attachment_errors[index]
 
     def serve(self, channel: int) -> None:
         """Runs the job for each byte from a socket, and answers with one. Returns when the socket closes."""
@@ -29,16 +38,30 @@ class StoreJob:
                 try:
                     self._run()
                 except (OSError, MemoryError) as error:
-                    self.error_number = getattr(error, "errno", None) or errno.ENOMEM
+                    self.error_number = _number(error)
                 os.write(channel, b"!")
 
     def _run(self) -> None:
-        written = 0
-        while written < len(self.data):
-            written += os.write(self.descriptor, self.data[written:] if written else self.data)
+        _write(self.descriptor, self.data)
         self.is_written = True
         sync_data(self.descriptor)
         if self.other_descriptor >= 0:
             sync_data(self.other_descriptor)
             set_synced_size(self.other_descriptor, self.other_size_bytes)
         set_synced_size(self.descriptor, self.size_bytes)
+        for index, (descriptor, data) in enumerate(self._attachments):
+            self._attachment_errors[index] = 0
+            try:
+                _write(descriptor, data)
+            except (OSError, MemoryError) as error:
+                self._attachment_errors[index] = _number(error)
+
+
+def _write(descriptor: int, data: bytearray) -> None:
+    written = 0
+    while written < len(data):
+        written += os.write(descriptor, data[written:] if written else data)
+
+
+def _number(error: Exception) -> int:
+    return getattr(error, "errno", None) or errno.ENOMEM

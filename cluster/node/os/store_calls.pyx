@@ -50,6 +50,19 @@ cdef class StoreJob:
     def data(self, bytearray data not None):
         self._data, self._start, self._length = data, PyByteArray_AS_STRING(data), len(data)
 
+    cpdef attach(self, list writes):
+        cdef bytearray data
+        cdef int descriptor
+        if len(writes) > 2:
+            raise ValueError("too many attachments")
+        self._attachments, self._append_count = writes, 0
+        for descriptor, data in writes:
+            self._appends[self._append_count] = Append(descriptor, 0, PyByteArray_AS_STRING(data), len(data))
+            self._append_count += 1
+
+    cpdef int attachment_error(self, int index) except -1:
+        return self._appends[index].error_number
+
     def serve(self, int channel):
         cdef char signal
         cdef Py_ssize_t count
@@ -63,14 +76,12 @@ cdef class StoreJob:
                     break
 
     cdef int _run(self) noexcept nogil:
-        cdef Py_ssize_t written = 0, count
+        cdef int index, error_number
+        cdef Append *append
         self.is_written = False
-        while written < self._length:
-            # macOS refuses a larger size.
-            count = write(self.descriptor, self._start + written, min(self._length - written, INT_MAX))
-            if count < 0 and errno != EINTR:
-                return errno
-            written += max(count, 0)
+        error_number = _write(self.descriptor, self._start, self._length)
+        if error_number:
+            return error_number
         self.is_written = True
         if sync_data(self.descriptor):
             return errno
@@ -79,4 +90,17 @@ cdef class StoreJob:
                 return errno
             set_synced_size(self.other_descriptor, self.other_size_bytes)
         set_synced_size(self.descriptor, self.size_bytes)
+        for index in range(self._append_count):
+            append = &self._appends[index]
+            append.error_number = _write(append.descriptor, append.start, append.length)
         return 0
+
+
+cdef int _write(int descriptor, const char *start, Py_ssize_t length) noexcept nogil:
+    cdef Py_ssize_t written = 0, count
+    while written < length:
+        count = write(descriptor, start + written, min(length - written, INT_MAX))  # macOS refuses more.
+        if count < 0 and errno != EINTR:
+            return errno
+        written += max(count, 0)
+    return 0

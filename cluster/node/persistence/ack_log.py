@@ -1,8 +1,8 @@
 """The ack log, `nodes.conf.acked`: the replication positions up to which the AOF has been fsynced.
 
 It shows after a restart whether the AOF has lost its end, as by a repair or a restored backup. An offset is
-appended after each fsync of the AOF, and is itself fsynced only once a second. So a power cut can leave the
-log a little behind the AOF, but never ahead of it.
+appended after each fsync of the AOF, usually by the same thread, and is itself fsynced only once a second. So
+a power cut can leave the log a little behind the AOF, but never ahead of it.
 """
 
 from __future__ import annotations
@@ -10,9 +10,10 @@ from __future__ import annotations
 import contextlib
 from functools import partial
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import AppendFile, Wait, World
-from starling.protocol.aof_primitives import add_number, clear
+from starling.protocol.aof_primitives import add_number
 from starling.protocol.position import Position, parse_position
 
 BYTES_MAX = 256 * 1024
@@ -27,7 +28,8 @@ class AckLog:
         self._world = world
         self.name = f"{config_file}.acked"
         self._named = Position()
-        self._offset, self._line = 0, bytearray()
+        self._offset = self._attached_offset = 0
+        self._attachment: Attachment | None = None
         self._file: AppendFile | None = None
         self._synced = self._named
         self._sync_due_ms: int | None = 0
@@ -35,6 +37,7 @@ class AckLog:
 
     @property
     def last(self) -> Position:
+        self._collect()
         return self._named.at(self._offset)
 
     def read(self) -> Position:
@@ -57,13 +60,23 @@ class AckLog:
 
     def advance(self, offset: int) -> None:
         """Appends a position with the same ids as the last one. Raises OSError."""
+        self._collect()
         if self._file is None or self._file.size_bytes > BYTES_MAX:
             self._begin(self._named.at(offset))
         elif offset != self._offset:
-            clear(self._line)
-            add_number(self._line, b"", offset, b"\n")
-            self._file.write(self._line)
+            self._file.write(_line(offset))
             self._offset = offset
+
+    def attach(self, attachments: list[Attachment], position_id: str, offset: int) -> None:
+        """Adds the write that saves advance() its own, once the AOF has been fsynced up to this position."""
+        self._collect()
+        if self._file is not None and offset != self._offset and position_id == self._named.id:
+            self._attachment, self._attached_offset = Attachment(self._file, _line(offset)), offset
+            attachments.append(self._attachment)
+
+    def _collect(self) -> None:
+        if self._attachment is not None and not self._attachment.error_number:
+            self._attachment, self._offset = None, self._attached_offset
 
     def _begin(self, position: Position) -> None:
         self._close()
@@ -97,4 +110,11 @@ class AckLog:
     def _close(self) -> None:
         if self._file is not None:
             self._file.close()
-        self._file = None
+        self._collect()
+        self._file = self._attachment = None
+
+
+def _line(offset: int) -> bytearray:
+    line = bytearray()
+    add_number(line, b"", offset, b"\n")
+    return line

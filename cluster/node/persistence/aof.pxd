@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.node.os.append cimport OsAppendFile
+from starling.cluster.node.persistence.ack_log cimport AckLog
 from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
 from starling.cluster.node.persistence.aof_store cimport AofStore, Extent
 from starling.cluster.node.persistence.saved_writes cimport SavedWrites
@@ -19,6 +20,7 @@ cdef Py_ssize_t _REUSED_BYTES_MAX, _LATENCY_NS_MIN
 cdef class AofWriter:
     cdef readonly PositionAnnotations annotations
     cdef readonly AofStore store
+    cdef readonly AckLog ack_log
     cdef public bint has_news
     cdef readonly long long durable_bytes, durable_offset
     cdef bint _covers_older, _is_sync_wanted, _is_blocking
@@ -39,10 +41,11 @@ cdef class AofWriter:
     cdef dict __dict__
 
     cpdef flush(self, bint force=*)
-    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, syncs=cython.bint)
+    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, spent_ns=cython.longlong, syncs=cython.bint,
+                   attachments=list)
     cdef _write(self, bint force)
     @cython.locals(aof_buffer=AofBuffer)
-    cdef _end_batch(self)
+    cdef list _end_batch(self, bint may_attach)
     @cython.locals(aof_buffer=AofBuffer, size=Py_ssize_t)
     cdef _written_unsynced(self)
     cdef _written(self, long long end_bytes, long long offset, long long size_bytes)

@@ -22,12 +22,14 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
+from starling.cluster.node.attachment import Attachment
+from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.aof_next import NextIncrement
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.persistence.aof_store import AofStore
 from starling.cluster.node.persistence.child_progress import ChildTracker
@@ -56,17 +58,6 @@ _BRIEF_WAIT_MS: Final = 500
 _REUSED_BYTES_MAX = 4096
 _LATENCY_NS_MIN = 1_000_000
 """The lowest threshold of the latency monitor."""
-
-
-@dataclass(slots=True)
-class _NextIncrement:
-    """The incremental file that belongs to the base file of a running rewrite."""
-
-    file: AppendFile
-    fed_bytes: int
-    """The position in the AOF buffer up to which it and its base file have all writes."""
-    may_be_listed: bool = False
-    """Whether a restart may load it. It is then fsynced like the current file, and must miss no write."""
 
 
 class AofHost(Protocol):
@@ -106,6 +97,7 @@ class AofWriter:
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
         self.store = AofStore(server, self.annotations, self._store_ended)
+        self.ack_log = AckLog(world, server.options.cluster_config_file)
         self.has_news = False
         """Whether those who wait for the disk have something to learn. The request hooks pass it on."""
         self.durable_bytes = self.durable_offset = 0
@@ -115,7 +107,7 @@ class AofWriter:
         """The AOF bytes and the replication offset just after the stream was last rewound."""
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
-        self._next: _NextIncrement | None = None
+        self._next: NextIncrement | None = None
         self._next_error = ""
         self._syncing: list[AppendFile] = []
         """The files whose background fsync has not been reported yet."""
@@ -183,7 +175,7 @@ class AofWriter:
             self._continue_in(file, self._aof_buffer.fed_bytes)
         else:
             self.annotations.rewrite_begins()
-            self._next = _NextIncrement(file, self._aof_buffer.fed_bytes)
+            self._next = NextIncrement(file, self._aof_buffer.fed_bytes)
         self._log("notice", f"Creating AOF incr file {self.folder.temporary} on background rewrite")
         seed = self.annotations.crc
         if self._aof_buffer.has_timestamps:
@@ -194,11 +186,16 @@ class AofWriter:
         """Fsyncs the rewrite's incremental file, and calls `done` with "" or an error message. After a final
         fsync, a manifest may list the file.
         """
+        if self._next is not None:
+            self._next.has_base = True
+            if self._next.attachment is not None:
+                self._next.after_attachment = partial(self.sync_increment, done, is_final=is_final)
+                return
         self.annotations.append_if_id_changed()  # The older files will be deleted with their positions.
         self.flush()
         if self.store.is_busy and self._aof_buffer.pending:
             try:
-                self._end_batch()
+                self._end_batch(may_attach=False)
             except RESOURCE_ERRORS as error:
                 self._next_error = error_text(error)
         if self._next_error:
@@ -396,7 +393,7 @@ class AofWriter:
             self._world.stall(self._faults.aof_flush_delay_us)
         began_ns = self._server.clock.stopwatch_ns()
         try:
-            self._end_batch()
+            attachments = self._end_batch(may_attach=syncs and not aof_buffer.error)
             if aof_buffer.error and not self._may_retry(force=force):
                 return
             if not syncs:
@@ -412,18 +409,27 @@ class AofWriter:
         if syncs:
             other = self._next.file if self._next is not None and self._next.may_be_listed else None
             self._covers_older = self._unsynced_bytes != 0 or bool(self._syncing) or other is not None
-            self.store.take(file, other)
+            if self.state == ON:
+                self.ack_log.attach(
+                    attachments, self.annotations.position_id, self.annotations.position_offset
+                )
+            self.store.take(file, other, attachments)
         else:
             self._written_unsynced()
 
-    def _end_batch(self) -> None:
-        """Annotates the buffer, and copies it to the file of a running rewrite. Raises OSError."""
+    def _end_batch(self, may_attach: bool) -> list[Attachment]:
+        """Annotates the buffer, and copies it to the file of a running rewrite, or returns that write for the
+        thread. Raises OSError.
+        """
         aof_buffer = self._aof_buffer
         if aof_buffer.pending:
             self.annotations.end_batch()
         increment = self._next  # In compiled code, only this reference outlasts drop_increment().
         if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
+            if may_attach and not increment.has_base:
+                return [increment.attach(aof_buffer)]
             self._write_next(increment)
+        return []
 
     def _written_unsynced(self) -> None:
         aof_buffer = self._aof_buffer
@@ -450,6 +456,9 @@ class AofWriter:
 
     def _store_ended(self, error: Exception | None, is_written: bool) -> None:
         self.has_news = True
+        increment = self._next
+        if increment is not None:
+            self._collect_next(increment, is_stored=error is None)
         if error is None:
             self._batch_stored()
         elif is_written and self._covers_older:
@@ -457,6 +466,9 @@ class AofWriter:
             self._note_gap(error_text(error))
         else:
             self._write_failed(error)
+        if increment is not None and (waiting := increment.after_attachment) is not None:
+            increment.after_attachment = None
+            waiting()
         if not self._is_blocking:
             self._host.after_requests()
 
@@ -486,18 +498,24 @@ class AofWriter:
         is_due = force or not self._write_error or self._world.now_ms() >= self._retry_ms
         return is_due and not self._is_distrusted()
 
-    def _write_next(self, increment: _NextIncrement) -> None:
-        """Writes what the next file lacks. It is ahead if the current one has failed. Raises OSError."""
-        aof_buffer = self._aof_buffer
-        ahead = increment.fed_bytes - aof_buffer.taken_bytes
+    def _write_next(self, increment: NextIncrement) -> None:
+        """Raises OSError."""
         try:
-            increment.file.write(aof_buffer.pending[ahead:] if ahead else aof_buffer.pending)
+            increment.write(self._aof_buffer)
         except RESOURCE_ERRORS as error:
             if increment.may_be_listed:
                 raise
-            self._next_error = error_text(error)  # Only the rewrite fails.
-            self.drop_increment()
-        increment.fed_bytes = aof_buffer.fed_bytes
+            self._next_failed(error)
+
+    def _collect_next(self, increment: NextIncrement, *, is_stored: bool) -> None:
+        try:
+            increment.store_ended(is_stored=is_stored)
+        except OSError as error:
+            self._next_failed(error)
+
+    def _next_failed(self, error: Exception) -> None:
+        self._next_error = error_text(error)  # Only the rewrite fails.
+        self.drop_increment()
 
     def always_syncs(self) -> bool:
         policy: str = self._settings["appendfsync"]

@@ -24,7 +24,8 @@ cdef class PositionAnnotations:
     cdef Divergence _divergence
     cdef Formats _formats
     cdef bytearray _fields
-    cdef str _position_id, _checkpoint_id
+    cdef readonly str position_id
+    cdef str _checkpoint_id
     cdef object _backlog, _ancestors, _link, _stored_count
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset, _checked_at
     cdef readonly long long position_offset, id_changes

@@ -51,7 +51,7 @@ class PositionAnnotations:
         """Set while the files are damaged, because a matching checksum would hide that from a restart."""
         self._stored_count = server.stored_count
         self._data_generation = self._repaired_flaws = self._flaws_at_fork = 0
-        self._position_id = ""
+        self.position_id = ""
         self._ancestors: Ancestors = ()
         self.position_offset = self._stream_offset = 0
         self.id_changes = 0
@@ -65,7 +65,7 @@ class PositionAnnotations:
 
     @property
     def last(self) -> Position:
-        return Position(self._position_id, self.position_offset, self._ancestors)
+        return Position(self.position_id, self.position_offset, self._ancestors)
 
     @property
     def is_same_data(self) -> bool:
@@ -79,7 +79,7 @@ class PositionAnnotations:
 
     def file_begins(self) -> None:
         """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
-        self._position_id = self._checkpoint_id = ""
+        self.position_id = self._checkpoint_id = ""
         self.id_changes += 1
         self._summed_at = self._checked_at = self._file_at = self._aof_buffer.fed_bytes
 
@@ -164,7 +164,7 @@ class PositionAnnotations:
         """
         replication = self._replication
         checkpoint_id = replication.id if self._is_exact() else ""
-        has_changed = replication.position().id != self._position_id or checkpoint_id != self._checkpoint_id
+        has_changed = replication.position().id != self.position_id or checkpoint_id != self._checkpoint_id
         if has_changed or self._checked_at < 0:
             self.append()
 
@@ -193,7 +193,7 @@ class PositionAnnotations:
     def _has_same_ids(self) -> bool:
         replication = self._replication
         is_plain = replication.pinned is None and not self._divergence.error
-        return is_plain and replication.id == self._position_id and replication.ancestors is self._ancestors
+        return is_plain and replication.id == self.position_id and replication.ancestors is self._ancestors
 
     def _begins_with(self, prefix: bytes) -> bool:
         return has_at(self._aof_buffer.pending, prefix, self._batch_at - self._aof_buffer.taken_bytes)
@@ -204,11 +204,11 @@ class PositionAnnotations:
         if not self._has_same_ids():
             position = replication.position()
             offset = position.offset
-            if (position.id, position.ancestors) != (self._position_id, self._ancestors):
+            if (position.id, position.ancestors) != (self.position_id, self._ancestors):
                 self._aof_buffer.pending += position_line(position.encode())
                 self.position_offset = offset
                 self.id_changes += 1
-            self._position_id, self._ancestors = position.id, position.ancestors
+            self.position_id, self._ancestors = position.id, position.ancestors
         if offset != self.position_offset:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
             self.position_offset = offset

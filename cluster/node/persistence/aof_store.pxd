@@ -27,10 +27,11 @@ cdef class AofStore:
     cdef Extent _taken
     cdef bint _has_started
     cdef bytearray _data
+    cdef list _attachments
     cdef OsAppendFile _file, _other  # The simulator's files extend this class.
 
     @cython.locals(aof_buffer=AofBuffer, taken=Extent)
-    cpdef take(self, OsAppendFile file, OsAppendFile other)
+    cpdef take(self, OsAppendFile file, OsAppendFile other, list attachments)
     cdef _start(self)
     @cython.locals(data=bytearray, aof_buffer=AofBuffer)
     cpdef _end(self, object error, bint is_written)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import AppendFile
@@ -47,8 +48,9 @@ class AofStore:
         self._data = _NO_DATA
         self._file: AppendFile | None = None
         self._other: AppendFile | None = None
+        self._attachments: list[Attachment] | None = None
 
-    def take(self, file: AppendFile, other: AppendFile | None) -> None:
+    def take(self, file: AppendFile, other: AppendFile | None, attachments: list[Attachment]) -> None:
         """`other` has the same writes already, and needs only the fsync."""
         aof_buffer, taken = self._aof_buffer, self._taken
         self._data, aof_buffer.pending = aof_buffer.pending, new_buffer(0)
@@ -58,7 +60,7 @@ class AofStore:
         taken.position_offset = self._annotations.position_offset
         taken.position_ids = self._annotations.id_changes
         self._file, self._other, self.is_busy, self._has_started = file, other, True, False
-        self.began_ns = self._clock.stopwatch_ns()
+        self._attachments, self.began_ns = attachments, self._clock.stopwatch_ns()
         if self.is_allowed():
             self._start()
         else:
@@ -70,9 +72,10 @@ class AofStore:
 
     def _start(self) -> None:
         assert self._file is not None
+        assert self._attachments is not None
         self._has_started = True
         try:
-            self._file.store_soon(self._data, self._other, self._bound_end)
+            self._file.store_soon(self._data, self._other, self._attachments, self._bound_end)
         except RESOURCE_ERRORS as error:
             self._end(error, False)  # noqa: FBT003 - a callback
 
@@ -99,5 +102,5 @@ class AofStore:
 
     def abandon(self) -> None:
         """Forgets the batch. Closing its file does not stop the thread, but drops the outcome."""
-        self._file = self._other = None
+        self._file = self._other = self._attachments = None
         self.is_busy, self._data, self._aof_buffer.storing_bytes = False, _NO_DATA, 0

@@ -13,7 +13,6 @@ from typing import Protocol
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.saved_data import DAMAGED_FILES, Coverage, SavedData
 from starling.cluster.core.server_reports import DataLoaded, DataSaved
-from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -69,7 +68,7 @@ class DataProof:
         self._aof, self._aof_buffer = aof, server.aof_buffer
         self._rewriter = rewriter
         self._writer = writer
-        self._acks = AckLog(world, server.options.cluster_config_file)
+        self._acks = aof.ack_log
         self._is_running = self._was_kept_true = False
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""

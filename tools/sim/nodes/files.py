@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable, Iterator
 from typing import Any, cast
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.runtime.errors import error_text
@@ -63,13 +65,21 @@ class SimAppendFile(OsAppendFile):
         self._wait_for_store: Wait | None = None
 
     def store_soon(
-        self, data: bytearray, other: AppendFile | None, done: Callable[[Exception | None, bool], None]
+        self,
+        data: bytearray,
+        other: AppendFile | None,
+        attachments: list[Attachment],
+        done: Callable[[Exception | None, bool], None],
     ) -> None:
         files, start_bytes = (
             [self] if other is None else [self, cast("SimAppendFile", other)],
             self.size_bytes,
         )
         is_written = False
+        attached = {
+            each: file for each in attachments if (file := cast("SimAppendFile", each.file))._is_ready()
+        }
+        outcomes: dict[Attachment, int] = {}
 
         def work() -> None:
             nonlocal is_written
@@ -77,17 +87,25 @@ class SimAppendFile(OsAppendFile):
             is_written = True
             for each in files:
                 each.sync()
+            for attachment, file in attached.items():
+                try:
+                    file.write(attachment.data)
+                    outcomes[attachment] = 0
+                except (OSError, MemoryError) as error:
+                    outcomes[attachment] = getattr(error, "errno", None) or errno.ENOMEM
 
         def ended(error: Exception | None) -> None:
             self._wait_for_store = None
             if error is not None and is_written:
                 self._take_back(self.size_bytes - start_bytes)
-            for each in files:
+            for attachment, number in outcomes.items():
+                attachment.error_number = number
+            for each in (*files, *attached.values()):
                 each._end_sync()
             if not self._is_closed:
                 done(error, is_written)
 
-        for each in files:
+        for each in (*files, *attached.values()):
             each._begin_sync()
         self._wait_for_store = self._scheduler.in_background(work, ended)
 

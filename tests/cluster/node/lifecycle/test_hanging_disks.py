@@ -1,8 +1,10 @@
 """Tests clusters with the default settings while an fsync has not returned, on simulated nodes."""
 
 import pytest
+from greenlet import getcurrent
 
 from starling.cluster.node.persistence import aof
+from starling.tools.sim.nodes.files import SimAppendFile
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
 from tests.cluster.node.lifecycle.sickness import health
@@ -11,6 +13,7 @@ from tests.cluster.node.simulated import (
     config_set,
     formed_cluster,
     hold_batches,
+    hold_children,
     is_error,
     power_off,
     set_fault,
@@ -90,6 +93,31 @@ def test_a_primary_without_write_acks_feeds_its_replica_early_only_to_hand_over(
     cluster.primary.disk.fault = None
     assert writer.reply() == 4
     cluster.assert_nothing_lost()
+
+
+def test_a_disk_that_hangs_during_a_rewrite_does_not_silence_the_bus():
+    cluster = running()
+    hold_children(cluster.primary)
+    assert not is_error(cluster.primary.call("BGREWRITEAOF"), b"ERR")
+    hang(cluster, "hanging")
+    assert cluster.primary.call("GET", OTHER) == b"1"
+    run_with_all_alive(cluster, 2 * TIMEOUT_MS)
+
+
+def test_the_event_loop_leaves_the_ack_log_to_the_thread(monkeypatch):
+    cluster, loop, writers = running(), getcurrent(), []
+    write = SimAppendFile.write
+
+    def noting(file, data):
+        if bytes(data).strip().isdigit():
+            writers.append(getcurrent())
+        write(file, data)
+
+    monkeypatch.setattr(SimAppendFile, "write", noting)
+    for _ in range(20):
+        assert cluster.primary.call("SET", OTHER, "2") == b"OK"
+    assert len(writers) == 40
+    assert loop not in writers
 
 
 def test_a_slow_disk_causes_no_error():

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.os.world import OsWorld
 
 
@@ -66,6 +67,27 @@ def test_a_partial_write_is_truncated(
     file.write(b"third")
     assert (tmp_path / "file").read_bytes() == b"firstthird"
     file.close()
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
+@pytest.mark.parametrize(
+    ("names", "outcomes", "copied"),
+    [
+        (("file", "/dev/full", "copy"), [errno.ENOSPC, 0], b"attached"),
+        (("/dev/full", "file", "copy"), [-1, -1], b""),
+    ],
+)
+def test_attachments_follow_a_successful_store_and_fail_alone(tmp_path, world, names, outcomes, copied):
+    file, *others = (world.open_append(str(tmp_path / each), durable=False) for each in names)
+    attachments, errors = [Attachment(each, bytearray(b"attached")) for each in others], []
+    file.store_soon(bytearray(b"stored"), None, attachments, lambda error, _: errors.append(error))
+    file.await_store(None)
+    assert [error is None for error in errors] == [bool(copied)]
+    assert [each.error_number for each in attachments] == outcomes
+    assert [each.size_bytes for each in others] == [0, len(copied)]
+    assert (tmp_path / "copy").read_bytes() == copied
+    for each in (file, *others):
+        each.close()
 
 
 def test_an_fsync_needs_neither_a_descriptor_nor_a_thread(tmp_path, world, monkeypatch) -> None:

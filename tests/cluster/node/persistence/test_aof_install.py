@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence.aof import _NextIncrement
+from starling.cluster.node.persistence.aof_next import NextIncrement
 from tests.cluster.node.persistence.writer import Writer
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
@@ -104,7 +104,7 @@ def test_a_failed_write_to_the_next_file_fails_only_the_rewrite(monkeypatch):
 
     def drop_and_reuse_the_memory():
         drop()
-        bystanders.append(_NextIncrement(None, -1))
+        bystanders.append(NextIncrement(None, -1))
 
     monkeypatch.setattr(aof, "drop_increment", drop_and_reuse_the_memory)
     writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)

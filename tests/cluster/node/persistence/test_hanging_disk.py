@@ -276,7 +276,8 @@ def test_a_rewrite_around_a_batch_loses_and_repeats_nothing(begins_in_flight, en
     assert not clients["RPUSH list b"].replies
     if ends_in_flight:
         end_child()
-        await_rewrite(node)
+        if begins_in_flight:  # Otherwise the batch includes a write to the rewrite's file.
+            await_rewrite(node)
     node.host.disk.fault = "fsync-errors" if fails else None
     end_batch()
     for request, length in (("RPUSH list b", 2), ("RPUSH list c", 3)):
@@ -286,6 +287,7 @@ def test_a_rewrite_around_a_batch_loses_and_repeats_nothing(begins_in_flight, en
     if not ends_in_flight:
         end_child()
     await_rewrite(node)
-    assert node.field("aof_last_bgrewrite_status") == "ok"
+    meets_fault = fails and ends_in_flight and not begins_in_flight
+    assert node.field("aof_last_bgrewrite_status") == ("err" if meets_fault else "ok")
     assert node.client.call("RPUSH", "list", "d") == 4
     assert node.list_after_power_cut() == [b"a", b"b", b"c", b"d"]
