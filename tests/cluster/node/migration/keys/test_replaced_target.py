@@ -1,4 +1,4 @@
-"""Tests a target that dies just as it claims a slot, so that its successor is elected without that slot."""
+"""Tests a target that is replaced just as it claims a slot, so that its successor lacks that slot."""
 
 import pytest
 
@@ -32,6 +32,26 @@ def test_the_successor_gets_the_slot_although_it_died_before_claiming_it(success
     shards.settle()
     shards.until(lambda: shards.call("GET", KEY) == b"new")
     assert not is_primary(old)
+
+
+@pytest.mark.parametrize("seed", [1, 3, 6])
+def test_the_slot_keeps_an_owner_after_a_takeover_by_a_replica_that_never_heard_of_it(seed):
+    shards = Migrating(
+        "auto", seed=seed, appendonly="yes", appendfsync="always", repl_diskless_sync_delay="0"
+    )
+    old, successor = shards.target, shards.target_replica
+    assert shards.call("SET", KEY, "value") == b"OK"
+    shards.open()
+    assert shards.migrate(KEY) == b"OK"
+    shards.isolate(successor)
+    shards.run(3000)
+    shards.cluster.send(old.host, "CLUSTER", "SETSLOT", "0", "NODE", old.node_id)
+    shards.until(lambda: shards.source.core.owners.id_of(0) == old.node_id)
+    shards.run(1000)
+    assert successor.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    shards.cluster.network.heal()
+    shards.run(5000)
+    assert shards.call("GET", KEY) == b"value"
 
 
 def unless_claimed(host, send):
