@@ -370,6 +370,8 @@ class AofWriter:
             self._write(force=False)
 
     def _flush_within(self, timeout_ms: int | None) -> None:
+        if timeout_ms is not None and self.store.is_busy and self.sync_pending_ms > timeout_ms:
+            return  # It hangs. Waiting on each node in turn would make a shared change time out.
         was_blocking, self._is_blocking = self._is_blocking, True
         try:
             self.store.wait(timeout_ms)
