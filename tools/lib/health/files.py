@@ -7,7 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from starling.tools.lib.health.file_remedies import SHAPE_FLAGS, FileDrift, controls_access, left_to_operator
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
-from starling.tools.lib.health.sick_remedies import FIRST_AID, is_protecting, way_back
+from starling.tools.lib.health.sick_remedies import (
+    FIRST_AID,
+    WRITE_ACKS,
+    as_first_aid,
+    is_protecting,
+    way_back,
+)
 from starling.tools.lib.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings
 from starling.tools.lib.settings.values import (
     are_equal,
@@ -76,7 +82,7 @@ def file_findings(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> It
         yield Finding(FILES_UNREADABLE, tuple(where), text, (Remedy("Repair that before the next restart"),))
     for configured, where in aided.items():
         text = (
-            f"{', '.join(f'`{name} no`' for name, _ in configured)} in force on "
+            f"{', '.join(f'`{as_first_aid(name)}`' for name, _ in configured)} in force on "
             f"{some_nodes(where, in_full=in_full)}, against the configuration, so a restart may lose writes"
         )
         keep = Remedy("If that is meant to stay, put it in the nodes' configuration")
@@ -90,10 +96,11 @@ def file_findings(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> It
 
 
 def _first_aid(node: NodeSettings, files: FileStatus) -> list[FileEntry]:
-    directives = (each for each in files.differences if each.kind == DIRECTIVE)
+    directives = [each for each in files.differences if each.kind == DIRECTIVE]
     off = [each for each in directives if each.name in FIRST_AID and each.in_force == "no"]
     restored = node.values.get(DIRECTIVE, {}) | {each.name: each.configured for each in off}
-    return [each for each in off if is_protecting(each.name, restored)]
+    aid = [each for each in off if is_protecting(each.name, restored)]
+    return aid and aid + [each for each in directives if (each.name, each.in_force) == (WRITE_ACKS, "0")]
 
 
 def _is_reported(entry: FileEntry, files: FileStatus) -> bool:

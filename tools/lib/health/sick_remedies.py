@@ -11,7 +11,7 @@ from starling.tools.lib.health.findings import Remedy
 from starling.tools.lib.health.reports import NodeReport
 
 _STOP_WRITES = "stop-writes-on-bgsave-error"
-_WRITE_ACKS = "cluster-write-acks"
+WRITE_ACKS = "cluster-write-acks"
 FIRST_AID = {"appendonly": "yes", _STOP_WRITES: "yes", "appendfsync": "always"}
 """The directives that first aid sets to `no`, with the values to assume if they cannot be read."""
 _NO_DISK_FAULTS = ("allocate memory", "by signal")
@@ -21,6 +21,10 @@ def is_protecting(name: str, values: Mapping[str, str | None]) -> bool:
     """Whether a directive of FIRST_AID is on and has an effect. What is unknown counts as on."""
     has_effect = values.get("save") != "" if name == _STOP_WRITES else values.get("appendonly") != "no"
     return has_effect and values.get(name) != "no"
+
+
+def as_first_aid(name: str) -> str:
+    return f"{name} {0 if name == WRITE_ACKS else 'no'}"
 
 
 def way_back(entry: str, values: Mapping[str, str]) -> Iterator[Remedy]:
@@ -59,24 +63,22 @@ def _first_aid(primary: MemberStatus, node: NodeReport, health: str) -> Iterator
         values["appendonly"] = "no"
     names = ["appendonly", _STOP_WRITES]
     loss = "all writes from now on" if values["save"] == "" else "the writes since the last save"
-    if health == "disk-stalled":
+    if health == "disk-stalled" and values["appendfsync"] == "always":
+        names = ["appendonly"]  # Under any policy, writes would pile up behind the batch that hangs.
+    elif health == "disk-stalled":
         names, loss = ["appendfsync"], "the writes that have not reached the disk"
     elif health == "save-failed" and any(each in primary.sickness for each in _NO_DISK_FAULTS):
         names = [_STOP_WRITES]
     before = {name: values[name] or FIRST_AID[name] for name in names if is_protecting(name, values)}
-    if before:
-        entry, changes, event = (
-            show(primary.address),
-            [f"{name} no" for name in before],
-            "a whole shard restarts",
-        )
-        if health == "disk-stalled" and (acks := node.directive(_WRITE_ACKS) or "0") != "0":
-            # With write acks, a node first records on its disk that it no longer fsyncs.
-            before[_WRITE_ACKS], event = acks, "a primary fails"
-            changes.insert(0, f"{_WRITE_ACKS} 0")
-        command = f"starling config set {entry} {' '.join(changes)}"
-        yield Remedy("Accept writes without the disk", command, f"{loss}, if {event}")
-        yield from (replace(each, follows=True) for each in way_back(entry, before))
+    if not before:
+        return
+    entry, event = show(primary.address), "a whole shard restarts"
+    if health == "disk-stalled" and (acks := node.directive(WRITE_ACKS) or "0") != "0":
+        # With write acks, a node would first record on its disk that its files are no longer complete.
+        before, event = {WRITE_ACKS: acks} | before, "a whole shard restarts, and the latest in a failover"
+    command = f"starling config set {entry} {' '.join(map(as_first_aid, before))}"
+    yield Remedy("Accept writes without the disk", command, f"{loss}, if {event}")
+    yield from (replace(each, follows=True) for each in way_back(entry, before))
 
 
 def script_remedies(primary: MemberStatus, ended_by: str, synced: Sequence[MemberStatus]) -> Iterator[Remedy]:

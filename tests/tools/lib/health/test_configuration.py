@@ -6,6 +6,7 @@ from hashlib import sha256
 
 import pytest
 
+from starling.cluster.node.persistence import aof
 from starling.tools.lib.health.file_remedies import quoted
 from starling.tools.lib.health.files import file_findings
 from starling.tools.lib.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings
@@ -208,6 +209,28 @@ def test_first_aid_for_full_disks_lasts_and_is_reported_until_it_is_undone(
     assert tool.findings() == {}
     assert cluster.values("appendonly") == [appendonly] * 3
     assert cluster.values("stop-writes-on-bgsave-error") == ["yes"] * 3
+
+
+def test_first_aid_for_hanging_disks_lasts_and_the_way_back_restores_write_acks(starling, monkeypatch):
+    monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 1000)
+    cluster = Sharing(appendonly="yes", appendfsync="always", cluster_write_acks="auto")
+    tool = Console(starling, cluster)
+    cluster.run(2000)
+    for host in cluster.hosts:
+        host.disk.fault = "hanging-fsync"
+        cluster.send(host.host, "SET", "key", "value")
+    cluster.run(8000)
+    remedies = tool.findings()["sick-primary"]["remedies"]
+    tool.follow(next(each for each in remedies if "without the disk" in each["action"]))
+    for _ in range(5):
+        assert cluster.standalone().call("SET", "key", "v" * 1000) == b"OK"
+    for host in cluster.hosts:
+        host.disk.fault = None
+    cluster.run(15_000)
+    tool.follow(tool.findings()["first-aid-in-force"]["remedies"][0])
+    cluster.run(5000)
+    assert tool.findings() == {}
+    assert cluster.values("appendonly") + cluster.values("cluster-write-acks") == ["yes"] * 3 + ["auto"] * 3
 
 
 def test_a_shell_passes_on_quoted_values_unchanged():
