@@ -129,7 +129,8 @@ def _set_here(ctx: Context, settings: dict[str, str]) -> Reply:
     applied: list[str] = []
     try:
         changed = options.change(settings)
-        for name in changed:
+        # These two come last, because they release the replies that wait for the disk, which is final.
+        for name in sorted(changed, key=lambda each: (each == "appendfsync", each == "appendonly")):
             _apply(ctx, name)
             applied.append(name)
     except ChangeRefused as error:

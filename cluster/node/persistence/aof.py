@@ -55,6 +55,8 @@ WAITING_BYTES_MAX: Final = 32 << 20
 """With this much in the buffer behind a running fsync, the node takes no further write."""
 _BRIEF_WAIT_MS: Final = 500
 """How long a change of settings waits for a running fsync. It may be the remedy for one that hangs."""
+_HANGING_MS: Final = 2000
+"""It does not wait for an older one. Each node would do so in turn, and a shared change would time out."""
 _REUSED_BYTES_MAX = 4096
 _LATENCY_NS_MIN = 1_000_000
 """The lowest threshold of the latency monitor."""
@@ -370,8 +372,8 @@ class AofWriter:
             self._write(force=False)
 
     def _flush_within(self, timeout_ms: int | None) -> None:
-        if timeout_ms is not None and self.store.is_busy and self.sync_pending_ms > timeout_ms:
-            return  # It hangs. Waiting on each node in turn would make a shared change time out.
+        if timeout_ms is not None and self.store.is_busy and self.sync_pending_ms > _HANGING_MS:
+            return
         was_blocking, self._is_blocking = self._is_blocking, True
         try:
             self.store.wait(timeout_ms)

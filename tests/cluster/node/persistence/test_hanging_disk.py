@@ -231,6 +231,31 @@ def test_config_set_ends_the_wait(fault, name, aid, before):
     assert node.list_after_power_cut() == [b"a", b"b", b"c", b"d", b"e"]
 
 
+@pytest.mark.parametrize("change", ["appendfsync no", "appendonly no"])
+def test_a_config_set_that_fails_ends_no_wait(change):
+    node = Node(enable_protected_configs="yes")
+    writer = hang(node)
+    admin = send(node, f"CONFIG SET {change} bind 9.9.9.9")
+    node.cluster.run(2000)
+    assert is_error(admin.reply(), b"ERR CONFIG SET failed")
+    assert not writer.replies
+
+
+@pytest.mark.parametrize("change", ["appendfsync everysec", "appendonly no"])
+def test_config_set_on_a_slow_disk_first_writes_what_it_then_acknowledges(change):
+    node = Node()
+    node.host.disk.fault, node.host.disk.slow_ms = "slow", 900
+    send(node, "RPUSH list b")
+    later = send(node, "RPUSH list c")
+    node.cluster.run(600)
+    send(node, f"CONFIG SET {change}")
+    assert later.reply() == 3
+    node.host.crash()
+    node.host.disk.fault = None
+    node.host.start()
+    assert node.connect().call("LLEN", "list") == 3
+
+
 def test_config_set_to_always_ends_no_wait():
     node = Node()
     writer = hang(node)
