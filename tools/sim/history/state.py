@@ -240,9 +240,13 @@ class RunState:
         return next((it for it in self.cluster.machines if it.node_id == node_id and it.group != COPY), None)
 
     def members(self) -> list[Machine]:
-        """Returns the machines whose node is alive, has peers or slots, and is not being removed."""
+        """Returns the machines whose node is alive, has peers or slots, and is not being removed. One whose
+        removal has failed may still be elected, and is then a member again.
+        """
         alive = (each for each in self.cluster.hosts if each.world.alive)
-        return [each for each in alive if each not in self.leaving and not each.is_unused]
+        return [
+            each for each in alive if (each not in self.leaving or each.core.me.owned) and not each.is_unused
+        ]
 
     def primaries(self) -> list[Machine]:
         """Returns the running nodes that own slots in their own view."""
