@@ -13,7 +13,7 @@ one node timeout. So does a primary that has handed over all its slots, or that 
 lacks a proof, unless it has no data at all.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
-written since the restart.
+written since the restart. A primary with complete files also stays once it has begun to move slots.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Restart:
         """The replication position of the data that this primary loaded at startup, for comparison with its
         replicas' data. It is None once no such comparison is needed any more.
         """
-        self._started_ms = 0
+        self._started_ms = self._claims_at_start = 0
         self._served_id_at_start = ""
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
         self._declined: set[str] = set()
@@ -101,7 +101,7 @@ class Restart:
         if self._me.is_replica or not self._has_slots():
             return
         self.loaded, self._started_ms = loaded, self._env.now_ms
-        self._served_id_at_start = self._local_copy.served_id
+        self._served_id_at_start, self._claims_at_start = self._local_copy.served_id, self._me.claims
         self._replicas_at_start = self._replica_ids()
         if self._replicas_at_start:
             self._local_copy.begin_comparing(loaded.state)
@@ -172,12 +172,22 @@ class Restart:
             return
         if not local_copy.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
+        if not local_copy.is_comparing_data and self._has_moved_slots(self.loaded):
+            self._end()
+            return
         self._reports[report.node_id] = self._env.now_ms, report
         self._refused.discard(report.node_id)
         if not local_copy.is_comparing_data and self._better_replicas(self.loaded):
             local_copy.begin_comparing(self.loaded.state)
         if local_copy.is_comparing_data:
             self._decide(self.loaded)
+
+    def _has_moved_slots(self, loaded: DataReport) -> bool:
+        """An atomic migration changes no key at first. A replica that has missed it would keep stale copies
+        of the moved keys, and has no acknowledged write that complete files lack.
+        """
+        has_moved = bool(self._slot_map.own_migrations) or self._me.claims != self._claims_at_start
+        return has_moved and loaded.state is DataState.PROVEN and self._is_strict()
 
     @property
     def may_yield(self) -> bool:
