@@ -1,6 +1,6 @@
 """Checks requests against the client's ACL user, builds the error replies and records denials in ACL LOG.
 
-The error text differs for top-level commands, EXEC and scripts, as in redis-server 7.0.
+The error text differs for top-level commands, EXEC and scripts, as in Redis 7.2 and later.
 """
 
 from __future__ import annotations
@@ -15,22 +15,21 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 from starling.protocol.resp.types import ErrorReply
 
-_TOP_LEVEL: Final = {
-    Reason.KEY: b"NOPERM this user has no permissions to access one of the keys used as arguments",
-    Reason.CHANNEL: b"NOPERM this user has no permissions to access one of the channels used as arguments",
-}
 _IN_EXEC: Final = {
     Reason.COMMAND: b"no permission to execute the command or subcommand",
     Reason.KEY: b"no permission to touch the specified keys",
     Reason.CHANNEL: b"no permission to access one of the channels used as arguments",
 }
-_IN_SCRIPT: Final = {
-    Reason.COMMAND: b"ERR The user executing the script can't run this command or subcommand",
-    Reason.KEY: b"ERR The user executing the script can't access at least one of the keys mentioned in the "
-    b"command arguments",
-    Reason.CHANNEL: b"ERR The user executing the script can't publish to the channel mentioned in the "
-    b"command",
-}
+
+
+def denial_text(denial: Denial, username: bytes, spec: CommandSpec, argv: list[bytes] | None = None) -> bytes:
+    """Describes a denial. It names the key or channel only if given `argv`, as ACL DRYRUN does."""
+    if denial.reason is Reason.COMMAND:
+        return b"User %b has no permissions to run the '%b' command" % (username, spec.name.encode())
+    kind = b"key" if denial.reason is Reason.KEY else b"channel"
+    if argv is None:
+        return b"No permissions to access a " + kind
+    return b"User %b has no permissions to access the '%b' %b" % (username, argv[denial.position], kind)
 
 
 def denied(server: Server, session: Session, spec: CommandSpec, argv: list[bytes]) -> ErrorReply | None:
@@ -38,9 +37,7 @@ def denied(server: Server, session: Session, spec: CommandSpec, argv: list[bytes
     found = _denial(server, session, spec, argv, "toplevel" if session.queue is None else "multi")
     if found is None:
         return None
-    if found.reason is Reason.COMMAND:
-        return ErrorReply(b"NOPERM this user has no permissions to run the '%b' command" % spec.name.encode())
-    return ErrorReply(_TOP_LEVEL[found.reason])
+    return ErrorReply(b"NOPERM " + denial_text(found, session.user.encode(errors="surrogateescape"), spec))
 
 
 def denied_in_exec(
@@ -59,7 +56,10 @@ def denied_in_exec(
 def denied_in_script(server: Server, client: Session, spec: CommandSpec, argv: list[bytes]) -> bytes | None:
     """Returns an error message if the ACL user of `client` may not run a command that its script calls."""
     found = _denial(server, client, spec, argv, "lua")
-    return None if found is None else _IN_SCRIPT[found.reason]
+    if found is None:
+        return None
+    username = client.user.encode(errors="surrogateescape")
+    return b"ERR ACL failure in script: " + denial_text(found, username, spec)
 
 
 def _denial(

@@ -136,6 +136,38 @@ def with_kept_wording(frame: Frame) -> Frame:
     return Frame(frame.kind, text, tuple(map(with_kept_wording, frame.children)))
 
 
+_OLD_DENIALS = {
+    b"NOPERM No permissions to access a key": (
+        b"NOPERM this user has no permissions to access one of the keys used as arguments"
+    ),
+    b"NOPERM No permissions to access a channel": (
+        b"NOPERM this user has no permissions to access one of the channels used as arguments"
+    ),
+    rb"NOPERM User \S+ has": b"NOPERM this user has",
+    rb"ACL failure in script: User \S+ has no permissions to run the '\S+' command": (
+        b"The user executing the script can't run this command or subcommand"
+    ),
+    b"ACL failure in script: No permissions to access a key": (
+        b"The user executing the script can't access at least one of the keys mentioned in the "
+        b"command arguments"
+    ),
+    b"ACL failure in script: No permissions to access a channel": (
+        b"The user executing the script can't publish to the channel mentioned in the command"
+    ),
+}
+
+
+def with_old_denial(reply: bytes) -> bytes:
+    """Returns an encoded reply with Redis 7.0's wording of an ACL error or of the result of ACL DRYRUN."""
+    if reply.startswith(b"-"):
+        for pattern, old in _OLD_DENIALS.items():
+            reply = re.sub(pattern, old, reply)
+    elif found := re.fullmatch(rb"\$\d+\r\nUser \S+( has no permissions .*)\r\n", reply):
+        text = b"This user" + found[1]
+        return b"$%d\r\n%b\r\n" % (len(text), text)
+    return reply
+
+
 def as_in_redis_7_0(command: Command, reply: Frame) -> Frame:
     """Returns a reply of either server without what has changed since Redis 7.0: the digits of doubles, the
     active time of consumers, and the counters of consumer groups, which it miscounts after a deletion.

@@ -19,6 +19,7 @@ from starling.cluster.session.acl.user import User
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.resp.writer import encode
+from tests.parity.corrections import with_old_denial
 from tests.parity.replies import value
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import NOW_MS, Local
@@ -84,8 +85,8 @@ def admin(oracle: Oracle) -> Iterator[Connection]:
 
 
 def dry_run(local: Local, argv: list[bytes]) -> bytes:
-    """Returns Starling's encoded reply to an ACL DRYRUN request. It calls the handler directly, which is much
-    faster than normal command dispatch.
+    """Returns Starling's encoded reply to an ACL DRYRUN request, in the wording of Redis 7.0. It calls the
+    handler directly, which is much faster than normal command dispatch.
     """
     try:
         reply = acl_dryrun(local.session.context, *argv[2:])
@@ -93,7 +94,7 @@ def dry_run(local: Local, argv: list[bytes]) -> bytes:
         reply = error.reply
     out = bytearray()
     encode(reply, 2, out)
-    return bytes(out)
+    return with_old_denial(bytes(out))
 
 
 @pytest.mark.parametrize("part", range(PARTS))
@@ -122,6 +123,22 @@ def test_users_are_described_as_in_redis_7_4(redis_7_4: Oracle) -> None:
         name, args = NAMES[number % len(NAMES)], [rule(random) for _ in range(random.randrange(1, 9))]
         for each in (("SETUSER", name, *args), ("GETUSER", name), ("LIST",)):
             assert local.raw("ACL", *each) == redis_7_4.raw("ACL", *each), (number, args)
+
+
+def test_denials_are_worded_as_in_redis_8(newest: list[Oracle]) -> None:
+    local, redis = Local(), newest[0]
+    refused = ("del a", "config get x", "get b", "publish b x")
+    requests = [["ACL", "SETUSER", "ann", "on", "nopass", "~a", "+@all", "-del", "-config|get"]]
+    requests += [["ACL", "DRYRUN", "ann", *each.split()] for each in refused]
+    requests += [["AUTH", "ann", ""], *(each.split() for each in refused)]
+    requests += [["EVAL", "return redis.call(unpack(ARGV))", "0", *each.split()] for each in refused[::2]]
+    requests += [["EVAL", "return redis.pcall('publish', 'b', 'x')", "0"]]
+    try:
+        with contextlib.closing(Connection(redis.port)) as client:
+            for each in requests:
+                assert local.raw(*each) == client.raw(*each), each
+    finally:
+        redis.raw("ACL", "DELUSER", "ann")
 
 
 def test_the_listed_rules_recreate_the_permissions() -> None:
@@ -192,7 +209,7 @@ def test_denials_and_the_acl_log(oracle: Oracle, admin: Connection) -> None:
         if isinstance(ours, ErrorReply) and ours.startswith((b"NOPERM", b"WRONGPASS")):
             out = bytearray()
             encode(ours, 2, out)
-            assert theirs == bytes(out), args
+            assert theirs == with_old_denial(bytes(out)), args
             refused += 1
         else:
             assert not theirs.startswith(b"-NOPERM"), args

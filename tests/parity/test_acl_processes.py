@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from tests.parity.corrections import with_old_denial
 from tests.parity.replies import without_sanitize
 from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
@@ -87,7 +88,8 @@ def a_limited_user(make: Launch) -> list[object]:
     server = make()
     server.ok("ACL", "SETUSER", "v", *RULES.split())
     client = server.connect()
-    results: list[object] = [(line, client.raw(*line.split())) for line in AS_USER.strip().split("\n")]
+    lines = AS_USER.strip().split("\n")
+    results: list[object] = [(line, with_old_denial(client.raw(*line.split()))) for line in lines]
     for before, change in (("GET", "-get"), ("EXISTS", "resetkeys")):
         results += [client.raw("MULTI"), client.raw(before, "a")]
         server.ok("ACL", "SETUSER", "v", change)
@@ -142,7 +144,8 @@ def the_default_user(make: Launch) -> list[object]:
 
     def newcomer(*requests: str) -> None:
         client = server.connect()
-        results.extend(re.sub(rb":\d+", b"", client.raw(*request.split())) for request in requests)
+        replies = (with_old_denial(client.raw(*request.split())) for request in requests)
+        results.extend(re.sub(rb":\d+", b"", reply) for reply in replies)
         client.close()
 
     newcomer("GET x", "AUTH x", "ACL WHOAMI")

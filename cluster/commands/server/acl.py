@@ -9,6 +9,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.sharing import share_or_run, shares_changes
 from starling.cluster.core.data.shared_content import Entry, Kind
+from starling.cluster.server.acl_errors import denial_text
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.server.shared.entries import credentials, user_value
@@ -19,7 +20,7 @@ from starling.cluster.session.acl.rules import (
     every_command,
     keys_text,
 )
-from starling.cluster.session.acl.selector import Reason, Selector
+from starling.cluster.session.acl.selector import Selector
 from starling.cluster.session.acl.users import DEFAULT, UserError
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import CommandError
@@ -188,12 +189,7 @@ def acl_dryrun(ctx: Context, name: bytes, *argv: bytes) -> Reply:
     if not spec.accepts_argc(len(argv)):
         raise CommandError(f"ERR wrong number of arguments for '{spec.name}' command")
     denial = user.denial(spec, list(argv))
-    if denial is None:
-        return OK
-    if denial.reason is Reason.COMMAND:
-        return b"This user has no permissions to run the '%b' command" % spec.name.encode()
-    kind = b"key" if denial.reason is Reason.KEY else b"channel"
-    return b"This user has no permissions to access the '%b' %b" % (argv[denial.position], kind)
+    return OK if denial is None else denial_text(denial, name, spec, list(argv))
 
 
 @command("ACL GENPASS", "[bits:integer]", group="server", since="6.0.0", flags=NON_ADMIN)

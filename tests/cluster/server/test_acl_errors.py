@@ -15,9 +15,9 @@ def local() -> Local:
 
 
 def test_denied_requests_get_noperm_errors(local: Local) -> None:
-    assert local.raw("DEL", "a") == b"-NOPERM this user has no permissions to run the 'del' command\r\n"
-    assert local.raw("GET", "b").startswith(b"-NOPERM this user has no permissions to access one of the keys")
-    assert local.raw("PUBLISH", "c", "x").startswith(b"-NOPERM this user has no permissions to access one of")
+    assert local.raw("DEL", "a") == b"-NOPERM User ann has no permissions to run the 'del' command\r\n"
+    assert local.raw("GET", "b") == b"-NOPERM No permissions to access a key\r\n"
+    assert local.raw("PUBLISH", "c", "x") == b"-NOPERM No permissions to access a channel\r\n"
     assert local.raw("GET", "a") == b"$-1\r\n"
 
 
@@ -32,8 +32,8 @@ def test_a_transaction_is_checked_again_at_exec(local: Local) -> None:
 
 def test_a_script_has_its_callers_permissions(local: Local) -> None:
     reply = local.raw("EVAL", "return redis.pcall('del', 'a')", 0)
-    assert b"The user executing the script can't run this command" in reply
-    assert b"can't access at least one of the keys" in local.raw("EVAL", "redis.call('set', 'b', 1)", 0)
+    assert b"ERR ACL failure in script: User ann has no permissions to run the 'del' command" in reply
+    assert b"No permissions to access a key" in local.raw("EVAL", "redis.call('set', 'b', 1)", 0)
 
 
 def test_denials_are_recorded_in_the_acl_log(local: Local) -> None:
