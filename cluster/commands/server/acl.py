@@ -174,7 +174,9 @@ def acl_cat(ctx: Context, *name: bytes) -> Reply:
     category_name = name[0].lower().decode(errors="replace")
     if category_name not in every_category():
         raise CommandError(b"ERR Unknown category '%b'" % name[0])
-    return [spec.name.encode() for spec in every_command() if category_name in spec.categories]
+    names = [spec.name.encode() for spec in every_command() if category_name in spec.categories]
+    # Redis lists a module's commands as they were registered, which RediSearch does in upper case.
+    return [each.upper() if each.startswith(b"ft.") else each for each in names]
 
 
 @command("ACL DRYRUN", "username command [arg+]", group="server", since="7.0.0", flags=ADMIN)

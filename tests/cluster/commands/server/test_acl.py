@@ -38,3 +38,9 @@ def test_categories(oracle: Oracle) -> None:
     assert ours == theirs | {b"search"} | {name.encode() for name in declared_categories()}
     ours, theirs = categories("hyperloglog")
     assert ours == theirs
+
+
+def test_search_commands_are_listed_in_upper_case() -> None:
+    call = EngineHarness().call
+    assert {b"FT.SEARCH", b"FT.CREATE", b"FT._LIST"} <= set(call("ACL", "CAT", "search"))
+    assert {b"FT.SEARCH", b"get", b"json.get", b"bf.exists"} <= set(call("ACL", "CAT", "read"))
