@@ -7,6 +7,7 @@ them again, set STARLING_MODULES_SERVER and STARLING_REWRITE=1.
 import os
 import textwrap
 from collections import Counter
+from itertools import pairwise
 from pathlib import Path
 from zlib import crc32
 
@@ -30,7 +31,12 @@ def answers(raw_in, seed, count):
     raw_in(2)("SET", TEXT_KEY, "text")
     for _ in range(count):
         argv, raw = requests.request(), raw_in(requests.choice((2, 3)))
-        yield argv, raw(*argv), parse_reply(raw("DUMP", argv[1] if argv[1:] else KEYS[0])).text[:-10]
+        # RedisBloom 2.8 refuses an expansion of 0 like a negative one. Redis 8 and Starling accept it.
+        sent = [
+            b"-1" if (name.upper(), arg) == (b"EXPANSION", b"0") else arg
+            for name, arg in pairwise([b"", *argv])
+        ]
+        yield argv, raw(*sent), parse_reply(raw("DUMP", argv[1] if argv[1:] else KEYS[0])).text[:-10]
 
 
 def our_answers(seed, count):

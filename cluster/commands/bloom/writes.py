@@ -88,10 +88,10 @@ def _reserve(
         at = names.index(b"expansion") + 1
         if at == len(args):
             raise CommandError("ERR no expansion")
-        if not scales and _is_client(ctx):
+        if not scales and args[at] != b"0" and _is_client(ctx):
             raise CommandError("Nonscaling filters cannot expand")
         expansion = int64(args[at], "ERR bad expansion")
-        if _is_client(ctx) and expansion < 1:
+        if _is_client(ctx) and expansion < 0:
             raise CommandError("ERR expansion should be greater or equal to 1")
         if _is_client(ctx) and expansion > _EXPANSION_MAX:
             raise CommandError("ERR bad expansion")
@@ -127,7 +127,7 @@ def _insert(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
         at += 1
     if at + 1 >= len(args):
         raise wrong_arity(ctx)
-    if not 0 < error_rate < 1 or capacity < 1 or (not 0 < expansion <= _EXPANSION_MAX and _is_client(ctx)):
+    if not 0 < error_rate < 1 or capacity < 1 or (not 0 <= expansion <= _EXPANSION_MAX and _is_client(ctx)):
         raise CommandError("Bad argument received")
     bloom = ctx.db.typed_for_write(key, BloomFilter)
     if bloom is None:
@@ -138,7 +138,7 @@ def _insert(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
 
 
 def _is_client(ctx: Context) -> bool:
-    """A request that a primary has executed must not fail here. Redis 8 accepts an expansion of 0."""
+    """A request that a primary has executed must not fail here."""
     return ctx.client.kind is not Kind.PRIMARY
 
 

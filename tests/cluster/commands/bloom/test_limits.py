@@ -159,3 +159,17 @@ def test_a_damaged_filter_that_is_accepted_stays_usable_and_loadable(local):
 def test_a_rule_with_a_wildcard_is_not_listed_as_if_it_denied_something(local):
     assert local.call("ACL", "SETUSER", "u", "+@all", "-bf.*") == OK
     assert b"bf." not in b" ".join(local.call("ACL", "LIST"))
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "BF.RESERVE k 1e-9 2 EXPANSION 0",
+        "BF.RESERVE k 1e-9 2 EXPANSION 0 NONSCALING",
+        "BF.INSERT k ERROR 1e-9 CAPACITY 2 EXPANSION 0 ITEMS a",
+    ],
+)
+def test_an_expansion_of_zero_means_nonscaling(local, line):
+    assert local.call(*line.split()) in (b"OK", [1])
+    assert local.call("BF.MADD", "k", "a", "b", "c")[1:] == [1, b"ERR non scaling filter is full"]
+    assert local.call("BF.RESERVE", "other", "0.1", 2, "EXPANSION", -1).startswith(b"ERR expansion should")
