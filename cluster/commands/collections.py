@@ -7,6 +7,7 @@ from random import Random
 from typing import Final
 
 from starling.cluster.commands.arguments import negatable
+from starling.cluster.commands.overwrites import overwrite
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
@@ -48,7 +49,10 @@ def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet
     expired. `changes` is added to the number of changes since the last save.
     """
     if len(result):
-        ctx.db.put(key, result)
+        if ctx.server.events.wanted:
+            overwrite(ctx, key, result)
+        else:
+            ctx.db.put(key, result)
         ctx.changed(key, event, changes)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")

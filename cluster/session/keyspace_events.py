@@ -26,6 +26,8 @@ _NAMES: Final = {
     "e": "evicted",
     "m": "keymiss",
     "n": "new",
+    "o": "overwritten",
+    "c": "type_changed",
 }
 CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for event in names.split()}
 """Maps each of Redis's own events to its class letter in `notify-keyspace-events`."""

@@ -751,7 +751,9 @@ class Directives:
     latency_tracking_info_percentiles = TextList(("50", "99", "99.9"), check=_percentiles)
     """The percentiles in INFO latencystats."""
     notify_keyspace_events = Events("")
-    """The classes of keyspace notifications to publish."""
+    """The classes of keyspace notifications to publish. `A` leaves out `m`, `n`, `o` (`overwritten`) and `c`
+    (`type_changed`).
+    """
     busy_reply_threshold = Integer(5000, 0, LONG_MAX, alias="lua-time-limit")
     """Milliseconds that a script runs before other clients get BUSY and can kill it."""
 

@@ -464,11 +464,11 @@ class Events(Option[str]):
 
     def parse(self, args: list[str]) -> str:
         arg = _single(args).replace("a", "")  # Redis 8.8's class for arrays, which cannot exist here.
-        if any(letter not in "Ag$lshzxeKEtmdn" for letter in arg):
-            raise OptionError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+        if any(letter not in "Ag$lshzxeKEtmdnoc" for letter in arg):
+            raise OptionError("Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'.")
         given = set(arg) | (set(self._all) if "A" in arg else set())
         classes = "A" if given >= set(self._all) else "".join(x for x in self._all if x in given)
-        return classes + "".join(x for x in "KEmn" if x in given)
+        return classes + "".join(x for x in "ocKEmn" if x in given)
 
 
 class PrimaryAddress(Option[tuple[str, int] | None]):

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import time
+from contextlib import closing
 
 import pytest
 
+from starling.cluster.store.dump import dump
 from tests.parity.compare import Command
 from tests.parity.corrections import for_redis7
 from tests.parity.drive_clients import steps
+from tests.parity.event_listener import EventListener
 from tests.support.frames import parse_reply
 from tests.support.local import Local
 from tests.support.multi_client import Step, compare_with_redis
@@ -119,3 +122,26 @@ def test_events_of_an_expired_key(oracle: Oracle) -> None:
         script += [Step(1, (WAIT,)), Step(1, command)]
     compare_with_redis(oracle, script, clients=2, before_step=waits)
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "1")
+
+
+OVERWRITES = """SET a 1; SET a 2; SET a 3 KEEPTTL; SET a 3 EX 100 GET; SET a 4 NX; SETEX a 100 1; GETSET a 1;
+    MSET a 1 b 2 a 3; INCR a; INCRBYFLOAT a 1.5; APPEND a x; SETRANGE a 0 y; BITOP NOT a b; SET a 1 PXAT 1;
+    RPUSH l 2 1; SORT l STORE b; SORT l STORE b; SET a 1; RENAME a b; SET a 1; RENAME a b; RENAME b b;
+    COPY l b REPLACE; COPY l b REPLACE; COPY l b DB 1; COPY l b DB 1 REPLACE; SADD s 1 2; SUNIONSTORE b s;
+    SINTERSTORE b s; SDIFFSTORE b none; SET b 1; ZADD z 1 a; ZUNIONSTORE b 1 z; ZRANGESTORE b z 0 -1;
+    GEOADD g 1 1 a; GEOSEARCHSTORE b g FROMLONLAT 1 1 BYRADIUS 1 km; RESTORE b 0 PAYLOAD REPLACE;
+    RESTORE b 0 PAYLOAD REPLACE; HSET h a 1; HEXPIRE h 100 FIELDS 1 a; SET h 1; INCREX h"""
+
+
+@pytest.mark.parametrize("classes", ["EAnoc", "Eo", "Ec", "EA"])
+def test_overwrites_are_reported_as_in_redis_8(newest: list[Oracle], classes: str) -> None:
+    local, redis = Local(now_ms=time.time_ns() // 1_000_000), newest[0]
+    redis.raw("FLUSHALL")
+    with closing(EventListener(redis, local)) as listener:
+        for raw in (local.raw, redis.raw):
+            assert raw("CONFIG", "SET", "notify-keyspace-events", classes) == b"+OK\r\n"
+        for line in OVERWRITES.split(";"):
+            request = [dump(b"text") if arg == "PAYLOAD" else arg for arg in line.split()]
+            assert local.raw(*request) == redis.raw(*request), line
+            ours, theirs = listener.take_events()
+            assert ours == theirs, line

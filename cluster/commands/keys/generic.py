@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
+from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import is_option
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
@@ -224,11 +225,14 @@ def put_new(target: Keyspace, key: bytes, value: Value, expire_ms: int) -> None:
 
 
 def _rename(ctx: Context, key: bytes, entry: KeyEntry, new: bytes) -> None:
+    old_type = overwritten_type(ctx, ctx.db, new) if ctx.server.events.wanted else None
     ctx.db.delete(key)
     ctx.db.delete(new)
     _put_moved(ctx.db, new, entry)
     ctx.changed(key, b"rename_from")
     ctx.changed(new, b"rename_to", 0)
+    if old_type is not None:
+        notify_overwrite(ctx, ctx.db, new, old_type)
 
 
 @command(
@@ -253,9 +257,12 @@ def _copy(ctx: Context, key: bytes, new: bytes, args: tuple[bytes, ...]) -> int:
     if entry is None or (not replace and target.lookup_for_write(new) is not None):
         return 0
     duplicate = _duplicate(value_in(entry))
+    old_type = overwritten_type(ctx, target, new) if ctx.server.events.wanted else None
     target.delete(new)
     put_new(target, new, duplicate, expiry_of(entry))
     ctx.changed(new, b"copy_to", 1, target)
+    if old_type is not None:
+        notify_overwrite(ctx, target, new, old_type)
     return 1
 
 

@@ -7,6 +7,7 @@ from functools import partial
 from starling.cluster.commands.allocations import check_allocation
 from starling.cluster.commands.expirations import expires_now
 from starling.cluster.commands.keys.generic import put_new
+from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.server.migration.restore_tokens import RETURNING, TOKEN_OPTION
@@ -101,6 +102,7 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
             ctx.changed(key, b"del")
             ctx.propagate_instead([[b"DEL", key]])
         return OK
+    old_type = overwritten_type(ctx, ctx.db, key) if ctx.server.events.wanted else None
     ctx.db.discard(key)
     put_new(ctx.db, key, value, expire_ms)
     if type(value) is not bytes and has_field_expiry(value):
@@ -108,6 +110,8 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
     if options.idle_s >= 0 or options.frequency >= 0:
         _set_lru_or_lfu(ctx, key, options)
     ctx.changed(key, b"restore")
+    if old_type is not None:
+        notify_overwrite(ctx, ctx.db, key, old_type)
     if ctx.propagates():
         sent = _for_replicas(ctx, value, payload)
         if expire_ms and not options.absolute:

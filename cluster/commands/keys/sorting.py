@@ -10,6 +10,7 @@ from typing import Final
 
 from starling.cluster.commands.arguments import parse_double
 from starling.cluster.commands.keys.pattern_slot import slot_of_pattern
+from starling.cluster.commands.overwrites import overwrite
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.core.slots.routing import TRY_AGAIN
 from starling.cluster.server.context import Context
@@ -206,7 +207,7 @@ def _store(ctx: Context, key: bytes, selected: _Selection, options: _SortOptions
     if (may_tie or may_be_refused) and ctx.propagates():
         ctx.propagate_instead([[b"DEL", key], *([[b"RPUSH", key, *result]] if size else [])])
     if size:
-        ctx.db.put(key, result)
+        overwrite(ctx, key, result)
         ctx.changed(key, b"sortstore", size)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")

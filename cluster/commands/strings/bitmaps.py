@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from starling.cluster.commands.overwrites import overwrite
 from starling.cluster.commands.tokens import int64, int64_between, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
@@ -212,7 +213,10 @@ def _combine(ctx: Context, operation: bytes, destination: bytes, keys: tuple[byt
         )
     result = combine(operation, [readable(ctx, key) for key in keys])
     if result:
-        ctx.db.put(destination, result)
+        if ctx.server.events.wanted:
+            overwrite(ctx, destination, result)
+        else:
+            ctx.db.put(destination, result)
         ctx.changed(destination, b"set")
     elif ctx.db.discard(destination):
         ctx.changed(destination, b"del")

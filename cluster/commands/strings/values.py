@@ -11,6 +11,7 @@ from starling.cluster.commands.expirations import (
     parse_set_expiry,
     set_options,
 )
+from starling.cluster.commands.overwrites import overwrite
 from starling.cluster.commands.strings.comparisons import compare
 from starling.cluster.commands.tokens import int64, int64_between
 from starling.cluster.server.context import Context
@@ -515,7 +516,10 @@ def _store_all(ctx: Context, pairs: tuple[bytes, ...]) -> None:
 
 
 def _store(ctx: Context, key: bytes, value: bytes, expire_ms: int = 0) -> None:
-    ctx.db.put(key, value, expire_ms)
+    if ctx.server.events.wanted:
+        overwrite(ctx, key, value, expire_ms)
+    else:
+        ctx.db.put(key, value, expire_ms)
     ctx.changed(key, b"set")
 
 

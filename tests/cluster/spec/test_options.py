@@ -43,6 +43,7 @@ def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
             ours = b"OK"
         except ChangeRefused as refusal:
             ours = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {refusal}".encode()
+        ours = ours.replace(b"tmdnoc'", b"tmdn'")  # Redis 8.2 added the event classes o and c.
         assert ours.removesuffix(OWN_CHOICE) == theirs, name
 
 
