@@ -28,7 +28,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.scripting import RunningScript, Scripting
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import UNCERTAIN, CommandError
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -52,8 +52,8 @@ _REDIRECTS = {
 _NOT_LOCAL = b"ERR Script attempted to access a non local key in a cluster node"
 _CONNECTED = ("monitor", "sync", "psync", "replconf", "shutdown", "reset", "client|tracking")
 _LOAD_NS_MAX = 500_000_000
-_ABANDONED = b"ERR Script aborted and its writes discarded, because this primary has been replaced"
-_REPLACED = b"ERR This primary was replaced while the script ran, so its writes may be lost"
+_ABANDONED = b"ABORTED Script aborted and its writes discarded, because this primary has been replaced"
+_REPLACED = UNCERTAIN + b"This primary was replaced while the script ran, so its writes may be lost"
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
 

@@ -28,3 +28,9 @@ QUOTED_BYTES_MAX = 128
 def c_string(argument: bytes, bytes_max: int | None = None) -> bytes:
     """Cuts an argument at its first NUL or at `bytes_max`, as C's printf does in Redis's errors."""
     return argument.partition(b"\0")[0][:bytes_max]
+
+
+UNCERTAIN = b"UNCERTAIN "
+"""The code of an error for a write that may have been applied. Clients raise a code that they do not know,
+and do not resend. phpredis only returns false for ERR, and some clients resend after MASTERDOWN or LOADING.
+"""

@@ -61,7 +61,7 @@ def test_a_stuck_script_that_is_retried_on_each_new_primary_loses_no_key(tmp_pat
             client = Client((HOST, port), cluster.local.access, timeout_s=TIMEOUT_S)
             with pytest.raises(ServerError) as raised, closing(client):
                 client.call("EVAL", "redis.call('incr', KEYS[1]) while true do end", 1, "counter")
-            return raised.value.reply.startswith("ERR Script aborted")
+            return raised.value.reply.startswith("ABORTED Script aborted")
 
         cluster.client(primary).call("CLIENT", "KILL", "TYPE", "replica")
         for _ in range(4):

@@ -48,7 +48,8 @@ _STALE_TOPOLOGY = (
     "slot migration",
 )
 _FROM_TARGET = "ERR Target instance replied with error: "
-_UNCERTAIN = "ERR The change may still take effect: "
+_UNCERTAIN = "The change may still take effect: "
+"""Follows the code UNCERTAIN, or ERR in release 1.4, and precedes the cause."""
 
 
 class UnstableClusterError(AdminError):
@@ -69,7 +70,7 @@ def is_transient(error: AdminError) -> bool:
     """
     if not isinstance(error, ServerError):
         return isinstance(error, UnreachableError | UnstableClusterError)
-    code = error.reply.removeprefix(_FROM_TARGET).removeprefix(_UNCERTAIN).split(" ", 1)[0]
+    code = error.reply.removeprefix(_FROM_TARGET).rpartition(_UNCERTAIN)[2].split(" ", 1)[0]
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
 
 

@@ -130,7 +130,7 @@ class SearchClient(HistoryClient):
             if isinstance(error, ServerError) and not is_refused(error):
                 if may_miss and _NO_EFFECT.match(error.reply):
                     return None
-                if not error.reply.startswith(("MASTERDOWN", "Timeout", "ERR The change may still")):
+                if not error.reply.startswith(("MASTERDOWN", "Timeout", "UNCERTAIN The change may still")):
                     self._state.failures.append(f"error for {request}: {error}")
             self.error = str(error)
             return error

@@ -14,14 +14,13 @@ from starling.cluster.commands.search.slices import Calls
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import is_first_shard, new_change_id, stamp_change
 from starling.cluster.session.session import Kind
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import UNCERTAIN, CommandError
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.search_definitions import Definitions
 
 _FIRST_SLOT: Final = 1 << 0
 _CHECK, _DELETE, _APPLY = b"check", b"delete", b"apply"
-_UNCERTAIN: Final = b"ERR The change may still take effect: "
-"""Clients take codes such as MASTERDOWN to mean that nothing has changed."""
+_UNCERTAIN: Final = UNCERTAIN + b"The change may still take effect: "
 
 
 def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool = False) -> Reply:

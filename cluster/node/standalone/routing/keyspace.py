@@ -8,7 +8,6 @@ from typing import Final
 
 from starling.cluster.commands.arguments import scan_cursor
 from starling.cluster.node.standalone.routing.request import (
-    IN_PART,
     Pieces,
     Procedure,
     Request,
@@ -16,6 +15,7 @@ from starling.cluster.node.standalone.routing.request import (
     first_error,
     for_node,
     is_error,
+    reply_in_part,
     to_integer,
     to_pieces,
 )
@@ -88,7 +88,7 @@ def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
             if not is_error(part.reply):
                 left = slotset.without(left, slots)
         if error := first_error([part.reply for part in parts if not part.was_refused]):
-            return error if left == slotset.ALL_SLOTS else [b"".join(error)[:-2] + IN_PART + b"\r\n"]
+            return error if left == slotset.ALL_SLOTS else reply_in_part(error)
         if not left:
             return parts[0].reply
         yield []

@@ -10,13 +10,15 @@ from starling.cluster.engine.routed import CONTROL
 from starling.cluster.node.standalone.routing.request import Options, Request, is_error
 from starling.cluster.node.standalone.tunnel import Stream
 from starling.cluster.node.world import Link
+from starling.cluster.spec.errors import UNCERTAIN
 from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.reply_scanner import ReplyScanner
 from starling.protocol.resp.writer import encode
 
-LOST: Final = b"ERR The connection to the key's node was lost during the request. It may have been applied."
-"""Clients take codes such as MASTERDOWN and LOADING to mean "not executed", and send the request again."""
+LOST: Final = (
+    UNCERTAIN + b"The connection to the key's node was lost during the request. It may have been applied."
+)
 _SCRIPTS_MAX: Final = 100
 _UNCONFIRMED: Final = (0, 0, 0)
 

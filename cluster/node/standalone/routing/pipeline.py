@@ -13,13 +13,14 @@ from typing import Final
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.clients.stalls import StallCheck
 from starling.cluster.node.standalone.routing.node_stream import LOST, NodeStream, Replies
-from starling.cluster.node.standalone.routing.request import IN_PART, Request, is_error
+from starling.cluster.node.standalone.routing.request import Request, in_part, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
 from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
 from starling.cluster.session.session import Session
+from starling.cluster.spec.errors import UNCERTAIN
 from starling.protocol.resp.primitives import add_bytes, command_bytes
 
 REQUESTS_MAX: Final = 128
@@ -32,6 +33,8 @@ _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
 _POLL_MS: Final = 50
 _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
+_ENDING: Final = (_GIVEN_UP, UNCERTAIN + _GIVEN_UP, LOST)
+"""The errors that end the connection of a client that has given up."""
 
 
 def _nothing() -> None:
@@ -206,7 +209,7 @@ class Pipeline:
             return False
         if not request.is_done and request is not self.replies.begun and is_error(request.reply):
             return False  # Only its end shows whether the request must be resent.
-        if not self.may_resend and request.reply and request.reply[0].startswith((_GIVEN_UP, LOST), 1):
+        if not self.may_resend and request.reply and request.reply[0].startswith(_ENDING, 1):
             self._session.close_after_reply = True
         if not self._take(request, out):
             return False
@@ -326,9 +329,7 @@ class Pipeline:
         """Returns whether the next attempt is due. Otherwise schedules it, or ends the request."""
         now_ms = self._tunnels.world.now_ms()
         if not (self.may_resend or self._awaits_same_node(request)):
-            self.replies.fail(
-                request, _GIVEN_UP + IN_PART * (request.procedure is not None and request.writes)
-            )
+            self._fail(request, _GIVEN_UP)
             return False
         # BLPOP may have been blocked for hours since its last attempt.
         if request.blocks() and now_ms - request.retried_ms > BRIEF_WAIT_MS:
@@ -367,9 +368,14 @@ class Pipeline:
             reason = b"The slot is open for a key-by-key move"
         self._tunnels.timeouts += 1
         error = b"MASTERDOWN No primary took the request within standalone-wait-ms: " + reason
-        is_partial = request.procedure is not None and request.writes
-        self.replies.fail(request, (request.obstacle if is_lasting else error) + IN_PART * is_partial)
+        if is_lasting:  # phpredis would not raise ERR, so its caller would take the write for stored.
+            error = b"DENIED " + reason if code == b"ERR" else request.obstacle
+        self._fail(request, error)
         return True
+
+    def _fail(self, request: Request, error: bytes) -> None:
+        is_partial = request.procedure is not None and request.writes
+        self.replies.fail(request, in_part(error) if is_partial else error)
 
     # Flow control
 

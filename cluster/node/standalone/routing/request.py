@@ -6,6 +6,7 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 from starling.cluster.session.session import NO_KEYS
+from starling.cluster.spec.errors import UNCERTAIN
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import Reply
 from starling.protocol.resp.writer import encoded
@@ -19,8 +20,15 @@ have their replies, and returns the command's reply. After a refusal, it can yie
 """
 
 
-IN_PART = b" (it may have been applied on other slots)"
-"""Follows the error of one part of a write, which alone would mean that nothing has changed."""
+def in_part(error: bytes) -> bytes:
+    """Returns the error of a write of which one part has failed. That part's own error would mean that
+    nothing has changed.
+    """
+    return UNCERTAIN + error.removeprefix(UNCERTAIN) + b" (it may have been applied on other slots)"
+
+
+def reply_in_part(error: Pieces) -> Pieces:
+    return [b"-%b\r\n" % in_part(b"".join(error)[1:-2])]
 
 
 class Options:

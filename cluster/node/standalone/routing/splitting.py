@@ -11,11 +11,11 @@ from typing import Final
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.split_reads import SPLIT_READS
 from starling.cluster.node.standalone.routing.request import (
-    IN_PART,
     Pieces,
     Procedure,
     Request,
     first_error,
+    reply_in_part,
     to_integer,
 )
 from starling.cluster.session.session import SEVERAL_SLOTS
@@ -74,7 +74,7 @@ def merge(
     """Returns the command's reply, given those to the commands into which it was split."""
     error = first_error(replies)
     if error is not None and entry.writes and replies.count(error) < len(replies):
-        return [b"".join(error)[:-2] + IN_PART + b"\r\n"]
+        return reply_in_part(error)
     if error is not None or len(replies) == 1 or entry.key_step > 1:
         return error or replies[0]
     if entry.name not in ("mget", "json.mget"):

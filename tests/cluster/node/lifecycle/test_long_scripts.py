@@ -54,7 +54,7 @@ def test_a_replaced_primary_does_not_acknowledge_its_script():
     cluster = Shard()
     client = begin(cluster, ("EVAL", TRANSFER, "2", A, B, "2"))
     cluster.replica.call("CLUSTER", "FAILOVER", "FORCE")
-    assert b"was replaced while the script ran" in client.reply()
+    assert client.reply().startswith(b"UNCERTAIN This primary was replaced while the script ran")
     cluster.settle()
     assert balances(cluster.primary) == balances(cluster.replica) == [0, 0]
 

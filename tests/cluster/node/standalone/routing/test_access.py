@@ -105,3 +105,11 @@ def test_client_kill_user_covers_all_entry_nodes(cluster, filters):
 def test_owners_spare_a_client_with_no_evict(cluster):
     ask(cluster.plain(), "CLIENT SETNAME kept", "CLIENT NO-EVICT ON", "EXISTS a b c")
     assert all(b"name=kept" in host.call("CLIENT", "LIST", "FLAGS", "e") for host in cluster.shards)
+
+
+def test_a_write_that_needs_an_operator_gets_a_code_that_phpredis_raises():
+    cluster = Routed()
+    entry = cluster.shards[0]
+    entry.world.listen(entry.host, 6380, lambda: entry.node.cluster.standalone.accept(by_tls=True))
+    reply = Client(cluster, entry, 6380).call("SET", cluster.shard_keys()[1], 1)
+    assert reply == b"DENIED A TLS client cannot be routed, because tls-cluster is off"

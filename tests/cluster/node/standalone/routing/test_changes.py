@@ -54,7 +54,7 @@ def test_a_crash_fails_only_what_was_under_way():
     cluster.run(20)
     victim.crash()
     assert [client.reply(), client.reply()] == [LOST, 1]
-    assert LOST.startswith(b"ERR ")  # go-redis would resend after MASTERDOWN, and redis-py after LOADING.
+    assert LOST.startswith(b"UNCERTAIN ")
     assert ask(client, f"INCR {lost}", f"INCR {other}", f"INCR {lost}", "PUBLISH c m") == [2, 2, 3, 1]
     assert ask(watcher, "MULTI", f"INCR {lost}", "EXEC", "WAIT 0 0")[2:] == [None, 0]
     assert tagged <= {*seen, *scan(client, cursor=cursor)}

@@ -55,7 +55,7 @@ def test_an_error_says_whether_other_slots_were_written(cluster, client):
     also_full = cluster.key_on(cluster.shards[1], "other")
     errors = ask(client, f"MSET {full} 1 {also_full} 1", f"MSET {own} 1 {full} 1", "FLUSHALL")
     config_set(cluster.shards[1:2], "min-replicas-to-write", "0")
-    assert all(each.startswith(b"NOREPLICAS") for each in errors)
+    assert [each.split()[0] for each in errors] == [b"NOREPLICAS", b"UNCERTAIN", b"UNCERTAIN"]
     assert [b"may have been applied" in each for each in errors] == [False, True, True]
 
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from starling.cluster.node.standalone.routing.request import IN_PART
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
 
 pytestmark = pytest.mark.slow
@@ -42,7 +41,9 @@ def test_an_invalid_value_or_path_changes_nothing(cluster, call, invalid):
 
 def test_an_error_that_depends_on_the_data_says_that_other_slots_may_have_changed(cluster, call):
     a, b, _ = cluster.shard_keys()
-    assert call(f"JSON.MSET {a} $ 1 {b} $.n 1") == b"ERR new objects must be created at the root" + IN_PART
+    assert call(f"JSON.MSET {a} $ 1 {b} $.n 1") == (
+        b"UNCERTAIN ERR new objects must be created at the root (it may have been applied on other slots)"
+    )
 
 
 def test_an_incomplete_triplet_is_refused(cluster):

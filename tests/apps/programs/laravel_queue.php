@@ -1,0 +1,44 @@
+<?php
+// Usage: laravel_queue.php HOST PORT QUEUE. Reads one action per line, and prints one line for each:
+//   push NAME, later NAME: "queued", or the message of the exception
+//   work: the names of the jobs that have run until the queue was empty
+
+require 'Illuminate/autoload.php';
+
+use Illuminate\Container\Container;
+use Illuminate\Queue\RedisQueue;
+use Illuminate\Redis\RedisManager;
+
+class Record
+{
+    public static $names = [];
+
+    public function fire($job, $name)
+    {
+        self::$names[] = $name;
+        $job->delete();
+    }
+}
+
+[, $host, $port, $name] = $argv;
+$app = new Container();
+$redis = new RedisManager($app, 'phpredis', ['default' => ['host' => $host, 'port' => $port, 'database' => 0]]);
+$queue = new RedisQueue($redis, $name);
+$queue->setContainer($app);
+
+while ($line = fgets(STDIN)) {
+    [$action, $job] = array_pad(explode(' ', trim($line)), 2, null);
+    try {
+        if ($action === 'work') {
+            while ($popped = $queue->pop()) {
+                $popped->fire();
+            }
+            echo implode(' ', Record::$names), "\n";
+        } else {
+            $action === 'push' ? $queue->push('Record', $job) : $queue->later(0, 'Record', $job);
+            echo "queued\n";
+        }
+    } catch (RedisException $error) {
+        echo $error->getMessage(), "\n";
+    }
+}
