@@ -19,12 +19,14 @@ LANGUAGES = frozenset((
 ))  # fmt: skip
 """Those of Redis, except for Chinese, which needs a dictionary to find the words."""
 
-SEPARATORS = b"\t !\"#$%&'()*+,-./:;<=>?@[]^`{|}~"
-_CONTROLS = bytes([*range(9), *range(10, 32), 127])
-"""As in Redis, these are dropped, so a line break alone does not separate words."""
+CONTROLS = bytes([*range(32), 127])
+"""These separate words even after a backslash. Redis drops them, which joins two lines' words."""
+SEPARATORS = CONTROLS + b" !\"#$%&'()*+,-./:;<=>?@[]^`{|}~"
 
 _TO_SPACES = bytes.maketrans(SEPARATORS, b" " * len(SEPARATORS))
+_MARK_CONTROLS = bytes.maketrans(CONTROLS, b"\1" * len(CONTROLS))
 _SEPARATOR = re.compile(rb"(?<!\\)[%b]" % re.escape(SEPARATORS))
+_PUNCTUATION = re.compile(rb"(?<!\\)[%b]" % re.escape(SEPARATORS.removeprefix(CONTROLS)))
 
 _DOTLESS_I = "\u0131".encode()
 _GREEK = re.compile(rb"[\xce\xcf]")
@@ -88,10 +90,8 @@ def piece_end(text: bytes, start: int) -> int:
 def words_of(piece: bytes, is_turkish: bool = False) -> list[bytes]:
     """Returns the folded words. A backslash makes the next character part of a word."""
     if piece.find(b"\\") < 0:
-        return folded_words(piece.translate(_TO_SPACES, _CONTROLS), is_turkish).split()
+        return folded_words(piece.translate(_TO_SPACES), is_turkish).split()
     # Meanwhile, byte 0 stands for an escaped backslash, and byte 1 for a separator.
-    marked = (
-        folded_words(piece, is_turkish).replace(b"\0", b"\2").replace(b"\1", b"\2").replace(b"\\\\", b"\0")
-    )
-    marked = _SEPARATOR.sub(b"\1", marked).translate(None, b"\\\t" + _CONTROLS[2:])
+    marked = folded_words(piece, is_turkish).translate(_MARK_CONTROLS).replace(b"\\\\", b"\0")
+    marked = _PUNCTUATION.sub(b"\1", marked).translate(None, b"\\")
     return list(filter(None, marked.replace(b"\0", b"\\").split(b"\1")))

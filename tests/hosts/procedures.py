@@ -151,10 +151,11 @@ def change_the_schema(site):
     new = f"products-{int(old.partition('-')[2] or 1) + 1}"
     site.follow(SCHEMA, "Replace the index", old=old, new=new, schema=catalog.SCHEMA)
     assert site.call("b", "FT._LIST") == [new]
-    assert site.call("b", "FT.SEARCH", "products", "@brand:{acme}", "LIMIT", "0", "0") == ["0"]
+    query = "FT.SEARCH", "products", "@brand:{acme}", "LIMIT", "0", "0"
+    assert "Unknown field `brand`" in site.call("b", *query)[0]
     site.follow(SCHEMA, "Add a field")
     assert {site.info(name)["search_indexes_building"] for name in site.names} == {"0"}
-    assert site.call("b", "FT.SEARCH", "products", "@brand:{acme}", "LIMIT", "0", "0") != ["0"]
+    assert int(site.call("b", *query)[0]) > 0
 
 
 def back_up(site):

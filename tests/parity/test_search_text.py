@@ -34,7 +34,7 @@ FAMILIES = [
     ["haus", "häuser"], ["chevaux", "cheval"], ["x_1"], ["e\\-mail"], ["reader"], ["rod"],
 ]  # fmt: skip
 PATTERNS = ["ru*", "cit*", "RE*", "*es", "*ed", "*nni*", "*ade*", "w'r?d'", "w'c*e*'", "%rad%", "%%cxtx%%"]
-JOINERS = [" "] * 8 + [", ", "-", ".", "\t", " the ", " \n", "'", "\\ ", "\\\\ ", "\n"]
+JOINERS = [" "] * 8 + [", ", "-", ".", "\t", " the ", " \n", "'", "\\ ", "\\\\ ", ""]
 
 
 @pytest.fixture(autouse=True)

@@ -37,7 +37,7 @@ def explanations(raw, seed: int) -> Answers:
         raw(*argv)
     for _ in range(80):
         _, index, text, *options = queries.query()
-        text = text.replace("@code:", queries.choice(("@code|title:", "@unknown:")))  # NOSTEM differs.
+        text = text.replace("@code:", queries.choice(("@code|title:", "@body:")))  # NOSTEM differs.
         text = text.replace("=>{$weight: 2.5}", "")  # The module spreads it to the operands that follow.
         attribute = queries.choice(("$weight: 0.5", "$slop: 2", "$inorder: true", "$slop: 0; $weight: 3"))
         if queries.chance(0.1) and "KNN" not in text and text != "*":

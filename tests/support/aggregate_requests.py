@@ -151,7 +151,8 @@ class AggregateRequests(Random):
         depends_on_order = function in ("SUM", "AVG", "STDDEV", "FIRST_VALUE")
         if function == "COUNT" or not self.names("number") or (depends_on_order and self.is_grouped):
             return "COUNT", [], "number"
-        number, value = (self.choice(self.names("number", "rare", *more)) for more in ((), ("text",)))
+        rare = () if function in ("AVG", "MIN", "MAX", "QUANTILE") else ("rare",)
+        number, value = (self.choice(self.names("number", *rare, *more)) for more in ((), ("text",)))
         by = ["BY", self.choice(self.names("number", "text")), self.choice(("ASC", "DESC"))]
         special = {
             "QUANTILE": ([number, self.choice(("0", "0.25", "0.5", "0.9", "1"))], "number"),

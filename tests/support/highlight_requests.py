@@ -13,7 +13,7 @@ FAMILIES = [
 FILLERS = ["lorem", "ipsum", "the", "of", "I", "consectetur", "naïve", "so", "q" * 30]
 PATTERNS = ["ze*", "*bra", "*ebr*", "w'z?b*'", "%zebro%", "%%zibro%%", "hä*"]
 """Each fits only one word, since the module marks only one of a pattern's words in a document."""
-JOINERS = [" "] * 12 + [", ", "-", ". ", "\t", "   ", " \n", " \n ", "\r\n ", "'", ' "', " (", "... "]
+JOINERS = [" "] * 12 + [", ", "-", ". ", "\t", "   ", " \t", " \t ", "\t\t ", "'", ' "', " (", "... "]
 
 
 class HighlightRequests(Random):

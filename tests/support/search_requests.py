@@ -200,7 +200,7 @@ class SearchQueries(Draws):
                 return f"@price{self.choice(('==', '!=', '<', '<=', '>', '>='))}{self.value(low)} "
             case 10:
                 return f"(ismissing(@{self.choice(('body', 'tags', 'price'))}))"
-        return self.choice(('@kind:{""}', f"@price:[{high}]", "@unknown:{red}"))
+        return self.choice(('@kind:{""}', f"@price:[{high}]", "@tags:{absent}"))
 
     def expression(self, depth: int) -> str:
         if not depth or self.chance(0.3):

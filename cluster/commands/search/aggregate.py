@@ -61,7 +61,7 @@ def _answer(
 def open_cursor(
     ctx: Context, argv: list[bytes], request: Request, result: Result, source: IndexReader | FanOut
 ) -> int:
-    """Returns the id of a cursor over the rest of a result, or 0 if there is no rest."""
+    """Returns the id of a cursor over the rest of a result, or 0 if its last page has been sent."""
     if result.is_finished():
         return 0
     if isinstance(source, FanOut):

@@ -47,9 +47,11 @@ class Result:
     last_key: bytes | None = None
     """Where the batch has ended, if there are more matches."""
     next_matches: int = 0
+    was_page_full: bool = False
 
     def is_finished(self) -> bool:
-        return not self.rows and self.last_key is None
+        """As in Redis, a full page is never the last. Some clients ignore the page that ends a cursor."""
+        return not self.rows and self.last_key is None and not self.was_page_full
 
     def extend(self, batch: Result) -> None:
         self.rows += batch.rows

@@ -101,6 +101,8 @@ def _pieces(reducers: list[tuple[bytes, NumericIndex | None]], ids: BitMap) -> P
     for _, numbers in reducers:
         if numbers is not None and numbers not in pieces:
             total, lowest, highest = numbers.summary(present := ids & numbers.present)
-            pieces[numbers] = {b"SUM": total, b"MIN": lowest, b"MAX": highest} if present else {}
-            pieces[numbers][b"AVG"] = total, len(ids)
+            pieces[numbers] = {}
+            if present:
+                pieces[numbers] = {b"SUM": total, b"MIN": lowest, b"MAX": highest}
+                pieces[numbers][b"AVG"] = total, len(present)
     return [pieces[numbers].get(function) for function, numbers in reducers]

@@ -29,7 +29,7 @@ def sort_key(row: Row, name: bytes, is_descending: bool) -> tuple[int, Any]:
         return _LAST
     rank, key = order_of(value)
     if is_descending:
-        return -rank, -key if isinstance(key, float) else _Reversed(key)
+        return -rank, -key if isinstance(key, (float, int)) else _Reversed(key)
     return rank, key
 
 

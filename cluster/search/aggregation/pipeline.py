@@ -80,18 +80,23 @@ class Pipeline:
         raise NotImplementedError
 
     def _add_stages(self) -> Steps[None]:
+        counted = None
         for stage in self._request.stages:
             if isinstance(stage, Load):
                 self._add_load(stage)
             elif isinstance(stage, Apply):
                 yield from self._add_apply(stage)
+                if stage is self._request.counted_filter:
+                    counted = self._rows = self._count(self._rows)
             elif isinstance(stage, Group):
                 self._add_group(stage)
             else:
                 self._add_arrange(stage)
+        if counted is not None:
+            self._rows = _drained(self._rows, counted)
 
     def _result(self, keys: list[bytes] | None) -> Steps[Result]:
-        """The result's total counts the matches, or the groups of the last GROUPBY."""
+        """The result's total counts the matches, the groups of the last GROUPBY, or a FILTER's rows."""
         try:
             yield from self._add_stages()
             if self._request.only_counts:  # The groups are counted before the first row comes out.
@@ -210,6 +215,13 @@ class Pipeline:
                 budget.free(size_bytes)
             elif value:
                 yield row
+
+    def _count(self, rows: Rows) -> Rows:
+        count = 0
+        for row in rows:
+            count += row is not None
+            yield row
+        self._total = count
 
     def _grouped(self, rows: Rows, names: list[bytes], reducers: list[AnyReducer]) -> Steps[Groups]:
         budget, work = self._budget, 1 + len(names) + len(reducers)
@@ -335,6 +347,14 @@ class LocalPipeline(Pipeline):
             if not isinstance(stage, Load) and not (isinstance(stage, Apply) and stage.name is not None):
                 break
         return count
+
+
+def _drained(rows: Rows, earlier: Rows) -> Rows:
+    """Runs an earlier stage to its end, even if a LIMIT needs no more of its rows."""
+    yield from rows
+    for row in earlier:
+        if row is None:
+            yield None
 
 
 def _id_of(row: dict[bytes, Any]) -> Any:

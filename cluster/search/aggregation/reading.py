@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from starling.cluster.search.aggregation.values import items_of, json_value, shown_as, to_number
+from starling.cluster.search.aggregation.values import (
+    items_of,
+    json_value,
+    loaded_number,
+    shown_as,
+    to_number,
+)
 from starling.cluster.search.collecting.loading import hash_reader, path_reader
 from starling.cluster.search.words import lowered
 
@@ -41,7 +47,7 @@ def reader(snapshot: Snapshot, path: bytes, dialect: int, *, is_implicit: bool, 
         if text is None:
             return ABSENT
         if kind == "NUMERIC" and (number := to_number(text)) is not None:
-            return shown_as(number, text) if keeps_text else number
+            return shown_as(number, text) if keeps_text else loaded_number(number, text)
         return lowered(text) if folds else text
 
     return read

@@ -18,7 +18,7 @@ _MAX_DEPTH = 8
 
 def write(value: Any, out: bytearray) -> None:
     """Takes a Value, in which an integer can stand for a number, and any collection for a list."""
-    if type(value) is ShownNumber or type(value) is ShownString:
+    if isinstance(value, (ShownNumber, ShownString)):
         out.append(_SHOWN)
         write(value.shown, out)
     if isinstance(value, bytes):

@@ -90,20 +90,23 @@ class _Count(_Sum):
 
 
 class _Min(Reducer[float]):
+    empty = math.nan
+
     def _add_number(self, state: float | None, number: float) -> float:
         return state if state is not None and state < number else number
 
 
 class _Max(Reducer[float]):
+    empty = math.nan
+
     def _add_number(self, state: float | None, number: float) -> float:
         return state if state is not None and state > number else number
 
 
 class _Average(Reducer[tuple[float, float]]):
-    """Redis defines it as SUM divided by COUNT, so a row without a number counts as 0."""
+    empty = math.nan
 
-    def add(self, state: tuple[float, float] | None, row: Row) -> tuple[float, float]:
-        number = to_number(row.get(self.names[0])) or 0.0
+    def _add_number(self, state: tuple[float, float] | None, number: float) -> tuple[float, float]:
         return (state[0] + number, state[1] + 1) if state else (number, 1)
 
     def merge(self, state: tuple[float, float] | None, piece: Any) -> tuple[float, float]:
@@ -135,6 +138,7 @@ class _Quantile(Reducer[list[float]]):
     """It is exact, so it has no use for the third argument, a resolution."""
 
     arguments = range(2, 4)
+    empty = math.nan
 
     def _configure(self, args: list[bytes]) -> None:
         fraction = to_number(args[0])

@@ -72,6 +72,7 @@ def take_reply(
     """Returns a reply of FT.AGGREGATE. See take_rows()."""
     row_of = _resp2_row if protocol == 2 else _resp3_row
     rows = yield from take_rows(result, count, protocol, budget, row_of, encodes=encodes, database=database)
+    result.was_page_full = len(rows) == count
     if protocol == 2:
         return [result.total, *rows]
     return {

@@ -61,6 +61,8 @@ class Request:
     stages: list[Load | Apply | Group | Arrange] = field(default_factory=list)
     adds_scores: bool = False
     only_counts: bool = False
+    counted_filter: Apply | None = None
+    """The FILTER whose remaining rows are the total."""
     cursor_count: int | None = None
     max_idle_ms: int = LONG_MAX
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from math import nan
 from typing import Any, TypeAlias
@@ -30,6 +31,9 @@ PIECES: Any = object()
 _LITERALS: dict[bytes, Value] = {b"true": 1.0, b"false": 0.0, b"null": None}
 _UNDERSCORE = ord("_")
 """`in` finds an integer in bytes several times faster than a string."""
+_LONG_INTEGER = re.compile(rb"-?[1-9]\d{15,38}")
+_SHORT_NUMBER_BYTES = 11
+"""number_text() gives the exact value of any number that is written with so few bytes."""
 _VALUE_BYTES = 72
 """An object's header, and its entry in a dict."""
 
@@ -46,6 +50,19 @@ class ShownNumber(float):
     shown: bytes
 
 
+class LongInteger(ShownNumber):
+    """A loaded integer, such as a 64-bit id, that can share its double with others but is not their equal."""
+
+    def __eq__(self, other: object) -> bool:
+        return self.shown == other.shown if isinstance(other, LongInteger) else float(self) == other
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(float(self))
+
+
 class ShownString(bytes):
     """The first match of a JSON path in dialect 3, where the reply shows all matches."""
 
@@ -53,9 +70,20 @@ class ShownString(bytes):
 
 
 def shown_as(value: Value, shown: bytes) -> Value:
-    result = ShownNumber(value) if isinstance(value, float) else ShownString(to_string(value))
+    result: ShownNumber | ShownString
+    if isinstance(value, float):
+        result = LongInteger(value) if _LONG_INTEGER.fullmatch(shown) else ShownNumber(value)
+    else:
+        result = ShownString(to_string(value))
     result.shown = shown
     return result
+
+
+def loaded_number(number: float, text: bytes) -> Value:
+    """Keeps the stored text if the reply would otherwise lose some of its digits."""
+    if len(text) <= _SHORT_NUMBER_BYTES or (abs(number) < 1e15 and number_text(number) == text):
+        return number
+    return shown_as(number, text)
 
 
 def items_of(values: Iterable[Value], size_bytes: int | None = None) -> Items:
@@ -78,7 +106,7 @@ def json_value(text: bytes) -> Value:
     kind = kind_of(text)
     if kind == "string":
         return unquoted(text)
-    return float(text) if kind == "number" else _LITERALS.get(text, text)
+    return loaded_number(float(text), text) if kind == "number" else _LITERALS.get(text, text)
 
 
 def to_number(value: Value) -> float | None:
@@ -94,7 +122,7 @@ def to_number(value: Value) -> float | None:
 
 def to_string(value: Value) -> bytes:
     if isinstance(value, float):
-        return number_text(value)
+        return value.shown if isinstance(value, LongInteger) else number_text(value)
     return value if isinstance(value, bytes) else b""
 
 
@@ -112,6 +140,8 @@ def identity(value: Value) -> Value:
 def order_of(value: Value) -> tuple[int, Any]:
     """Returns a key by which any two values compare. Lists compare by their first element, as in Redis."""
     if isinstance(value, float):
+        if isinstance(value, LongInteger):
+            return 2, int(value.shown)
         return (2, value) if value == value else (1, 0)
     if isinstance(value, bytes):
         return 3, value

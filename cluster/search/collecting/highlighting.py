@@ -18,10 +18,10 @@ from starling.cluster.search.query.tree import And, Nearest, Node, Optional, Or,
 from starling.cluster.search.ranking.statistics import word_hash
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.words import SEPARATORS, piece_end, words_of
+from starling.cluster.search.words import CONTROLS, SEPARATORS, piece_end, words_of
 from starling.cluster.spec.errors import CommandError
 
-_WORD = re.compile(rb"(?s)(?:[^\\%b]++|\\.?)++" % re.escape(SEPARATORS))
+_WORD = re.compile(rb"(?:[^\\%b]++|\\[^%b]?)++" % (re.escape(SEPARATORS), re.escape(CONTROLS)))
 _WORD_BYTES = 300
 _SHORT_BYTES = 1 << 16
 _BYTES_PER_WORK = 64

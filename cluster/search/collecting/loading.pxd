@@ -6,4 +6,3 @@ from starling.protocol.doubles cimport parse_decimal
 cpdef bytes number_text(double number)
 cpdef object number_in(object text)
 cdef object _plain(bytes text, object null)
-cdef object _as_number(object text)

@@ -19,7 +19,7 @@ ALL_MATCHES_DIALECT: Final = 3
 
 
 def number_text(number: float) -> bytes:
-    """Formats a number as results have it: a 64-bit integer in full, and any other with 12 digits."""
+    """Formats a computed number: a 64-bit integer in full, and any other with 12 digits."""
     return b"%d" % number if number % 1 == 0 and abs(number) < 2.0**63 else b"%.12g" % number
 
 
@@ -39,8 +39,7 @@ def loader(snapshot: Snapshot, name: bytes, dialect: int, null: bytes | None = N
         if dialect >= ALL_MATCHES_DIALECT:
             return lambda id_: b"[%b]" % b",".join(texts) if (texts := texts_of(id_)) else None
         return lambda id_: _plain(texts[0], null) if (texts := texts_of(id_)) else None
-    text_of = hash_reader(snapshot, identifier)
-    return (lambda id_: _as_number(text_of(id_))) if field and field.kind == "NUMERIC" else text_of
+    return hash_reader(snapshot, identifier)
 
 
 def whole_reader(snapshot: Snapshot, dialect: int) -> Callable[[int], list[bytes]]:
@@ -68,8 +67,6 @@ def _plain(text: bytes, null: bytes | None) -> bytes | None:
     kind = kind_of(text)
     if kind == "string":
         return unquoted(text)
-    if kind == "number":
-        return number_text(parse_decimal(text))
     if kind == "boolean":
         return b"1" if text == b"true" else b"0"
     return null if kind == "null" else text
@@ -81,8 +78,3 @@ def number_in(text: bytes | None) -> float | None:
         return parse_decimal(text) if text else None
     except ValueError:
         return None
-
-
-def _as_number(text: bytes | None) -> bytes | None:
-    number = number_in(text)
-    return text if number is None else number_text(number)

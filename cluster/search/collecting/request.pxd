@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.search.query.options cimport QueryOptions
-from starling.cluster.search.query.parser cimport parse_query
+from starling.cluster.search.query.parser cimport check_field, parse_query
 
 cdef frozenset _FLAGS, _UNSUPPORTED
 

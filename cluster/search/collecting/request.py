@@ -8,8 +8,8 @@ from starling.cluster.search.collecting.markup import Markup
 from starling.cluster.search.collecting.pages import RESULTS_MAX
 from starling.cluster.search.query.conditions import circle_of, number_of, range_of
 from starling.cluster.search.query.options import QueryOptions, list_after
-from starling.cluster.search.query.parser import parse_query
-from starling.cluster.search.query.tree import And, Circle, Nearest, Node, Or, Range
+from starling.cluster.search.query.parser import check_field, parse_query
+from starling.cluster.search.query.tree import And, Circle, Nearest, Node, Range
 from starling.cluster.search.schema import Schema
 from starling.cluster.spec.errors import CommandError
 
@@ -128,13 +128,12 @@ def _circle(args: list[bytes]) -> Circle:
 
 
 def _filtered(tree: Node, filters: list[Range | Circle], schema: Schema) -> Node:
-    """Adds the conditions of FILTER and GEOFILTER. One on a field of another type matches nothing."""
+    """Adds the conditions of FILTER and GEOFILTER."""
     if len(filters) > FILTERS_MAX:
         raise CommandError(f"ERR A query takes at most {FILTERS_MAX} FILTER and GEOFILTER options")
     if isinstance(tree, Nearest):
         tree.child = _filtered(tree.child, filters, schema)
         return tree
-    kinds = {field.name: field.kind for field in schema.fields if "NOINDEX" not in field.flags}
-    if all(kinds.get(each.name) == ("NUMERIC" if isinstance(each, Range) else "GEO") for each in filters):
-        return And([*filters, tree])
-    return And([Or([]), tree])
+    for each in filters:
+        check_field(schema, each.name, "NUMERIC" if isinstance(each, Range) else "GEO")
+    return And([*filters, tree])

@@ -89,6 +89,7 @@ class _HybridParser(RequestParser):
         while self._at < len(self._args) and (end := options.take(self._args, self._at)) > self._at:
             self._at = end  # The node's settings come first.
         default_ms, options.timeout_ms, options.dialect = options.timeout_ms, None, 2
+        self._query_count()
         self._search()
         self._vsim()
         self.parse()
@@ -114,6 +115,14 @@ class _HybridParser(RequestParser):
         if not self._accept(token):
             found = f", not `{printable(self._args[self._at])}`" if self._at < len(self._args) else ""
             raise CommandError(f"Expected {token.decode()}{found}")
+
+    def _query_count(self) -> None:
+        """The number of queries is optional."""
+        count = unsigned(self._args[self._at]) if self._at < len(self._args) else None
+        if count is not None:
+            if count != 2:
+                raise CommandError(f"FT.HYBRID supports only two subqueries, not {count}")
+            self._at += 1
 
     def _search(self) -> None:
         hybrid = self._hybrid
@@ -223,8 +232,11 @@ class _HybridParser(RequestParser):
                 request.stages += [Apply(b"@" + SCORE, name) for name in copied]
             elif isinstance(stage, Apply) and stage.name is not None:
                 hybrid.hidden.discard(stage.name)
+            elif isinstance(stage, Apply):
+                request.counted_filter = stage
             elif isinstance(stage, Group):
                 hybrid.hidden.clear()
+                request.counted_filter = None
             request.stages.append(stage)
         last = self._arrange() if request.cursor_count is None else Arrange()  # Adds the default LIMIT.
         if request.only_counts and last.offset:

@@ -9,6 +9,7 @@ from starling.cluster.search.words cimport folded_words
 cdef dict _POWERS, _LEGACY_POWERS, _KINDS
 
 cpdef parse_query(text, schema, options)
+cpdef check_field(schema, name, kind)
 
 
 @cython.final
@@ -32,7 +33,6 @@ cdef class _Parser:
     cdef object joined(self, object kind, object left, object right)
     cdef object operand(self)
     cdef object field(self)
-    cdef object indexed(self, bytes name, str kind)
     cdef object checked(self, object node)
     cdef bint is_stopword(self, bytes word) except -1
     cdef object word(self)

@@ -1,7 +1,6 @@
 """Parses a query by precedence climbing. Dialects 3 and 4 have the syntax of dialect 2.
 
-A part that has only stopwords is None, and its parent leaves it out. As in RediSearch 2.10, a condition
-matches nothing if its field is unknown, not indexed, or of another type.
+A part that has only stopwords is None, and its parent leaves it out.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ from starling.cluster.search.query.tree import (
     Term,
     VectorRange,
 )
-from starling.cluster.search.schema import Field, Schema
+from starling.cluster.search.schema import Schema
 from starling.cluster.search.words import folded_words
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.integers import parse_integer
@@ -61,11 +60,23 @@ _VECTOR_ATTRIBUTES = (
     b"YIELD_DISTANCE_AS", b"EF_RUNTIME", b"EPSILON", b"HYBRID_POLICY", b"BATCH_SIZE", *VAMANA_ATTRIBUTES,
 )  # fmt: skip
 _BOOLEANS = {b"true": True, b"1": True, b"false": False, b"0": False}
+_UNKNOWN_FIELD = b"Unknown field `%s`"
 _NEEDS_INDEXEMPTY = "Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
 
 
 def parse_query(text: bytes, schema: Schema, options: QueryOptions) -> Node:
     return Everything() if text == b"*" else _Parser(text, schema, options).query()
+
+
+def check_field(schema: Schema, name: bytes, kind: str) -> None:
+    """A condition that cannot be tested is an error. If it matched nothing, its negation would match all."""
+    field = schema.by_name.get(name)
+    if field is None:
+        raise error_with(_UNKNOWN_FIELD, name)
+    if field.kind != kind:
+        raise error_with(b"Expected a %s field, but `%s` is %s", kind.encode(), name, field.kind.encode())
+    if "NOINDEX" in field.flags:
+        raise error_with(b"Field `%s` cannot be searched, because it has NOINDEX", name)
 
 
 class _Parser:
@@ -225,17 +236,14 @@ class _Parser:
         self.field_at = tokens.at
         field = self.fields.get(name := tokens.name())
         tokens.take(")")
-        if field and "INDEXMISSING" not in field.flags:
+        if field is None:
+            raise error_with(_UNKNOWN_FIELD, name)
+        if "INDEXMISSING" not in field.flags:
             raise error_with(b"'ismissing' requires field '%s' to be defined with 'INDEXMISSING'", field.name)
-        return Missing(name) if field or self.is_explaining else Or([])
-
-    def indexed(self, name: bytes, kind: str) -> Field | None:
-        field = self.fields.get(name)
-        return field if field and field.kind == kind and "NOINDEX" not in field.flags else None
+        return Missing(name)
 
     def checked(self, node: FieldNode) -> Node:
-        if self.indexed(node.name, _KINDS[type(node)]) is None:
-            return node if self.is_explaining else Or([])
+        check_field(self.schema, node.name, _KINDS[type(node)])
         for pattern in node.patterns if type(node) is Tags else ():
             if not pattern.text:
                 self.check_empty(pattern, (node.name,))
@@ -246,8 +254,10 @@ class _Parser:
             raise CommandError(_NEEDS_INDEXEMPTY)
 
     def narrow(self, names: Collection[bytes]) -> None:
+        for name in names:
+            check_field(self.schema, name, "TEXT")
         outer = self.fields if self.scope is None else self.scope
-        self.scope = tuple({name: None for name in names if name in outer and self.indexed(name, "TEXT")})
+        self.scope = tuple({name: None for name in names if name in outer})
 
     def is_stopword(self, word: bytes) -> bool:
         is_listed = folded_words(word, self.schema.is_turkish) in self.schema.folded_stopwords

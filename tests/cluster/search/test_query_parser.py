@@ -38,7 +38,7 @@ CASES = r"""
 1   @t:x y|z                     Or(And(t:x t:y) t:z)
 2   @t:x y|z                     Or(And(t:x y) z)
 1   @t:x the y                   And(t:x y)
-12  @t|u|g:x                     t:u:x
+12  @t|u:x                       t:u:x
 12  x,y.z's _ e\-mail            And(x y z s e-mail)
 12  x-y                          And(x Not(y))
 12  -info                        Not(info)
@@ -64,10 +64,16 @@ CASES = r"""
 2   @n<0 | @n>=$k                Or(Range(-inf -5e-324) Range(3.0 inf))
 12  @l:[1 -2 3 KM]               Circle(1.0 -2.0 3000.0)
 2   -ismissing(@u) ismissing     And(Not(Missing) ismissing)
-12  @no:x @t:{x} @off:{x}        And(Or() Or() Or())
 2   ((*))=>[KNN $k @v $b]        Nearest(3 Everything __v_score)
 2   x y=>[knn 1 @v $b as d]      Nearest(1 And(x y) d)
 2   @v:[VECTOR_RANGE 1 $b]=>{$YIELD_DISTANCE_AS: d}  VectorRange(1.0 d)
+12  -@no:x                       !Unknown field `no`
+2   -ismissing(@no)              !Unknown field `no`
+2   @no!=1                       !Unknown field `no`
+2   *=>[KNN 1 @no $b]            !Unknown field `no`
+12  @t|g:x                       !Expected a TEXT field, but `g` is TAG
+12  -@t:{x}                      !Expected a TAG field, but `t` is TEXT
+12  -@off:{x}                    !Field `off` cannot be searched
 12  x:y                          !Syntax error at offset 1 near x
 12  * x                          !Syntax error at offset 2 near x
 12  @e:{}                        !Syntax error at offset 4 near e
@@ -146,7 +152,7 @@ def options_of(text: str) -> QueryOptions:
 
 
 def test_options_shape_the_tree(schema):
-    options = options_of("slop 2 INORDER NOSTOPWORDS INFIELDS 2 t g PARAMS 2 p y LANGUAGE German DIALECT 2")
+    options = options_of("slop 2 INORDER NOSTOPWORDS INFIELDS 2 t t PARAMS 2 p y LANGUAGE German DIALECT 2")
     node = parse_query(b"the $p @u:z", schema, options)
     assert shown(node) == "And(t:the t:y Or())~2!"
     assert node.children[0].language == "german"

@@ -36,7 +36,8 @@ def scores(local: Local, query: str, *options: str) -> dict[int, float]:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (b"One,two_2\tx\ny \0z", [b"one", b"two_2", b"xy", b"z"]),
+        (b"One,two_2\tx\ny \0z", [b"one", b"two_2", b"x", b"y", b"z"]),
+        (b"a\\-b\r\nc\\\nd\\\te\0f\x7fg", [b"a-b", b"c", b"d", b"e", b"f", b"g"]),
         (rb"a\-b c\\ d\ e f\\\.g \H", [b"a-b", b"c\\", b"d e", b"f\\.g", b"h"]),
         (b"A\xff\xc3\x84 \1 \\", [b"a\xff\xc3\xa4"]),
     ],

@@ -179,7 +179,7 @@ def test_a_cursor_returns_each_row_once_while_the_keys_change(local):
         local.call("DEL", *keys)
         local.call("HINCRBY", "d:39", "n", 1)
         page, cursor = local.call("FT.CURSOR", "READ", "i", cursor, "COUNT", 11)
-        assert len(page) == 12
+        assert len(page) == (12 if cursor else 1)
         keys += column(page, b"__key")
     assert keys == [b"d:%02d" % n for n in range(COUNT)]
     assert local.call("FT.CURSOR", "READ", "i", first) == b"Cursor not found"

@@ -2,6 +2,7 @@
 
 import os
 import struct
+from functools import partial
 from itertools import islice
 from random import Random
 
@@ -130,8 +131,9 @@ def test_an_altered_index_answers_like_a_new_one(seed, monkeypatch):
     for field in others:
         index.snapshot()
         assert run(local, f"FT.ALTER altered SCHEMA ADD {field}") == b"OK"
+        query = "@a:tea WITHSCORES" if b"a" in index.schema.by_name else "* WITHSCORES"
         for _ in range(random.randrange(6)):
-            random.choice((index.work, write, write, lambda: search("altered", "@a:tea WITHSCORES")))()
+            random.choice((index.work, write, write, partial(search, "altered", query)))()
     while index.is_building():
         index.work()
     run(local, f"FT.CREATE new SCHEMA {' '.join(fields)}")

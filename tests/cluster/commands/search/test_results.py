@@ -28,19 +28,19 @@ REPLIES = {
     "h * SORTBY n RETURN 0 WITHCOUNT": "[3 a b c]",
     "h * SORTBY n DESC NOCONTENT WITHSORTKEYS": "[3 b #10 a #1.5 c None]",
     "h * SORTBY t DESC NOCONTENT": "[3 a c b]",
-    "h * SORTBY s WITHSORTKEYS RETURN 2 n s": "[3 b $abc [s abc n 10] a $zed [s Zed n 1.5] c None []]",
+    "h * SORTBY s WITHSORTKEYS RETURN 2 n s": "[3 b $abc [s abc n 10] a $zed [s Zed n 1.50] c None []]",
     "h * SORTBY n LIMIT 1 1": "[3 b [n 10 s abc p 9 v aabA]]",
-    "h * SORTBY price RETURN 1 price": "[3 b [price 9] a [price 100] c [price none]]",
-    "h @t:{Z} RETURN 8 n AS q s AS q p __key": "[1 a [q 1.5 p 1e2 __key a]]",
+    "h * SORTBY price RETURN 1 price": "[3 b [price 9] a [price 1e2] c [price none]]",
+    "h @t:{Z} RETURN 8 n AS q s AS q p __key": "[1 a [q 1.50 p 1e2 __key a]]",
     "h @t:{no|*ed|z} NOCONTENT WITHSCORES WITHPAYLOADS SCORER DOCSCORE": "[1 a 1.0 None]",
     "h * NOCONTENT FILTER n (1.5 +inf": "[1 b]",
-    "h * NOCONTENT FILTER t 0 1": "[0]",
+    "h * NOCONTENT FILTER t 0 1": "Expected a NUMERIC field, but `t` is TAG",
     "h * NOCONTENT GEOFILTER g 1 2 1 KM FILTER n 1 2": "[1 a]",
-    f"{KNN} SORTBY d RETURN 2 n d": "[2 b [d 0.00390625 n 10] a [d 0.015625 n 1.5]]",
+    f"{KNN} SORTBY d RETURN 2 n d": "[2 b [d 0.00390625 n 10] a [d 0.015625 n 1.50]]",
     f"{KNN} FILTER n 1 2 RETURN 3 d AS q": "[1 a [q 0.015625]]",
-    "j * SORTBY n RETURN 1 n": "[3 d [n 1] e [n [5,0]] f [n None]]",
+    "j * SORTBY n RETURN 1 n": "[3 d [n 1.0] e [n [5,0]] f [n None]]",
     "j * SORTBY s NOCONTENT WITHSORTKEYS": "[3 d $Zed e $b f None]",
-    "j '@n:[1 1]' RETURN 5 $.f $.b t f $[": "[1 d [$.f 0.123456789012 $.b 1 t A,b]]",
+    "j '@n:[1 1]' RETURN 5 $.f $.b t f $[": "[1 d [$.f 0.1234567890123456 $.b 1 t A,b]]",
     "j '@n:[0 0]' RETURN 1 $.n[*]": "[1 e [$.n[*] 5]]",
     "j @t:{false} RETURN 1 $.n[*] DIALECT 3": "[1 e [$.n[*] [5,0]]]",
     "j '-@n:[0 9]'": '[1 f [$ {"n":null}]]',
@@ -90,7 +90,7 @@ def test_resp3(filled):
     reply = filled.raw(*shlex.split("FT.SEARCH h @t:{z} RETURN 1 n WITHSCORES WITHSORTKEYS SCORER DOCSCORE"))
     assert reply.replace(b"\r\n", b" ") == (
         b"%5 +attributes *0 +total_results :1 +format +STRING +results *1 %5 +id $1 a +score ,1 +sortkey _ "
-        b"+extra_attributes %1 $1 n $3 1.5 +values *0 +warning *0 "
+        b"+extra_attributes %1 $1 n $4 1.50 +values *0 +warning *0 "
     )
 
 

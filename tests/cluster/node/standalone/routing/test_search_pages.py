@@ -130,7 +130,8 @@ def test_timeout_ends_the_wait_for_a_failover():
     shards.hosts[0].crash()
     call = shards.hosts[1].call
     assert is_error(call("FT.SEARCH", "idx", "*", "timeout", "50"), b"MASTERDOWN")
-    assert call("FT.SEARCH", "idx", "*", "PARAMS", "2", "timeout", "1", "FILTER", "timeout", "1", "2") == [0]
+    reply = call("FT.SEARCH", "idx", "*", "PARAMS", "2", "timeout", "1", "FILTER", "timeout", "1", "2")
+    assert reply == b"Unknown field `timeout`"
 
 
 @pytest.mark.parametrize(

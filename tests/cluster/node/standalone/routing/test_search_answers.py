@@ -1,0 +1,129 @@
+"""Queries that could give a wrong result without any error, on one node and across shards."""
+
+import shlex
+import struct
+
+import pytest
+
+from tests.cluster.node.simulated import is_error, standalone
+from tests.support.search_shards import Shards
+
+pytestmark = pytest.mark.slow
+
+ID = 1234567890123456789
+COUNT = 24
+FIELDS = {
+    "body": "TEXT",
+    "state": "TAG",
+    "kind": "TAG",
+    "hidden": "TAG NOINDEX",
+    "id": "NUMERIC SORTABLE",
+    "n": "NUMERIC",
+    "rare": "NUMERIC",
+}
+VECTOR = struct.pack("<f", 0)
+
+
+@pytest.fixture(scope="module", params=["one node", "shards"])
+def call(request):
+    """The index `h` has hashes, and `j` has one JSON document."""
+    cluster = Shards() if request.param == "shards" else standalone(1)[0]
+    write = cluster.ask if request.param == "shards" else cluster.hosts[0].call
+
+    def call(line, *more):
+        return cluster.hosts[0].call(*shlex.split(line), *more)
+
+    schema = " ".join(f"{name} {kind}" for name, kind in FIELDS.items())
+    call(f"FT.CREATE h PREFIX 1 h: SCHEMA {schema} v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2")
+    call("FT.CREATE j ON JSON PREFIX 1 j: SCHEMA $.id AS id NUMERIC $.f AS f NUMERIC")
+    for n in range(COUNT):
+        values = f"state {('public', 'private')[n % 2]} kind k{n % 4} id {ID - n} n {n}"
+        write("HSET", f"h:{n:02}", *values.split(), "v", struct.pack("<f", n))
+    write("HSET", "h:00", "body", "hello\nworld\r\nagain\\\nend", "rare", "10")
+    write("JSON.SET", "j:0", "$", f'{{"id":{ID},"f":0.1234567890123456}}')
+    return call
+
+
+@pytest.mark.parametrize("query", ["hello", "world", "again", "end", '"hello world"'])
+def test_a_line_break_separates_words(call, query):
+    assert call("FT.SEARCH h", query, "NOCONTENT") == [1, b"h:00"]
+
+
+def test_a_word_after_a_line_break_is_highlighted(call):
+    reply = call("FT.SEARCH h world|end RETURN 1 body HIGHLIGHT")
+    assert reply[2] == [b"body", b"hello\n<b>world</b>\r\nagain\\\n<b>end</b>"]
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("FT.SEARCH h -@State:{private}", b"Unknown field `State`"),
+        ("FT.SEARCH h -@State:{private} DIALECT 2", b"Unknown field `State`"),
+        ("FT.AGGREGATE h -@State:{private}", b"Unknown field `State`"),
+        ("FT.EXPLAIN h -@State:{private}", b"Unknown field `State`"),
+        ("FT.HYBRID h SEARCH * VSIM @v aaaa FILTER -@State:{private}", b"Unknown field `State`"),
+        ("FT.SEARCH h -hello INFIELDS 1 Body", b"Unknown field `Body`"),
+        ("FT.SEARCH h * FILTER N 0 1", b"Unknown field `N`"),
+        ("FT.SEARCH h -@state:private", b"Expected a TEXT field, but `state` is TAG"),
+        ("FT.SEARCH h -@hidden:{x}", b"Field `hidden` cannot be searched"),
+    ],
+)
+def test_a_condition_that_cannot_be_tested_is_an_error(call, line, error):
+    assert is_error(call(line), error)
+
+
+def test_numbers_are_returned_as_stored(call):
+    stored = [b"id", b"%d" % ID, b"f", b"0.1234567890123456"]
+    assert call("FT.SEARCH h hello RETURN 1 id")[2] == stored[:2]
+    assert call("FT.SEARCH j * RETURN 2 id f")[2] == stored
+    assert call("FT.AGGREGATE h hello LOAD 1 id")[1] == stored[:2]
+    assert call("FT.AGGREGATE j * LOAD 2 id f APPLY to_str(@id) AS s")[1] == [*stored, b"s", stored[1]]
+
+
+def test_an_aggregation_keeps_integers_apart_that_share_a_double(call):
+    ids = [[b"id", b"%d" % (ID - n)] for n in range(COUNT)]
+    assert call("FT.AGGREGATE h * GROUPBY 1 @id SORTBY 1 @id MAX 99") == [COUNT, *reversed(ids)]
+    assert call("FT.AGGREGATE h * SORTBY 2 @id DESC MAX 3")[1:] == ids[:3]
+    assert call("FT.AGGREGATE h * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @id AS c")[1] == [b"c", b"%d" % COUNT]
+
+
+@pytest.mark.parametrize("stage", ["", "FILTER 1"], ids=["from the index", "from rows"])
+@pytest.mark.parametrize("reducer", ["AVG 1 @rare", "MIN 1 @rare", "MAX 1 @rare", "QUANTILE 2 @rare 0.5"])
+def test_a_missing_value_does_not_count_as_zero(call, stage, reducer):
+    reply = call(f"FT.AGGREGATE h * {stage} GROUPBY 1 @state REDUCE {reducer} AS r")
+    assert [row[1::2] for row in reply[1:]] == [[b"public", b"10"], [b"private", b"nan"]]
+
+
+@pytest.mark.parametrize(
+    ("stages", "total", "rows"),
+    [
+        ("", 20, 10),
+        ("FILTER @n>4", 15, 10),
+        ("FILTER @n>4 FILTER @n<9 LIMIT 1 2", 4, 2),
+        ("FILTER @n>4 LIMIT 0 0", 15, 0),
+        ("FILTER @n>99", 0, 0),
+        ("LIMIT 0 7 FILTER @n>4", 2, 2),
+        ("GROUPBY 1 @kind LIMIT 0 1", 4, 1),
+        ("FILTER @n<3 GROUPBY 1 @state", 2, 2),
+        ("GROUPBY 1 @kind REDUCE MIN 1 @n AS m FILTER @m>0 LIMIT 0 1", 3, 1),
+    ],
+)
+def test_the_total_of_a_hybrid_query_counts_the_rows_after_its_stages(call, stages, total, rows):
+    reply = call("FT.HYBRID h SEARCH hello VSIM @v", VECTOR, *f"KNN 2 K 20 COMBINE RRF 0 {stages}".split())
+    assert (reply[1], len(reply[3])) == (total, rows)
+
+
+def test_a_hybrid_query_may_give_its_number_of_queries(call):
+    request = "SEARCH hello VSIM @v aaaa"
+    assert call(f"FT.HYBRID h 2 {request}")[:4] == call(f"FT.HYBRID h {request}")[:4]
+    assert is_error(call(f"FT.HYBRID h 3 {request}"), b"FT.HYBRID supports only two")
+
+
+@pytest.mark.parametrize("stage", ["LOAD 1 n", "SORTBY 1 @n MAX 99"])
+@pytest.mark.parametrize(("count", "sizes"), [(24, [24, 0]), (12, [12, 12, 0]), (10, [10, 10, 4])])
+def test_a_cursor_never_ends_with_a_full_page(call, stage, count, sizes):
+    replies = [call(f"FT.AGGREGATE h * {stage} WITHCURSOR COUNT {count}")]
+    while replies[-1][1]:
+        replies.append(call(f"FT.CURSOR READ h {replies[-1][1]}"))
+    assert [len(page) - 1 for page, _ in replies] == sizes
+    assert call(f"FT.CURSOR READ h {replies[0][1]}") == b"Cursor not found"
