@@ -434,7 +434,11 @@ class ServerNode:
             self.server.pause("failover", until_ms, everything=everything)
         else:
             self.server.unpause("failover")
-            self.engine.retry_postponed()
+            if self.core is not None and self.core.me.is_replica:
+                # The demotion follows. Before it, paused requests without keys would run as on a primary.
+                self.engine.retry_soon()
+            else:
+                self.engine.retry_postponed()
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
         """Makes this node a replica of `primary`, or a primary if that is None."""

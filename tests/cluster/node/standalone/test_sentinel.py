@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.client.connection import as_dict
-from starling.tools.sim.nodes.cluster import SimCluster
+from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from tests.cluster.node.lifecycle.sickness import fail_saves
 from tests.cluster.node.simulated import break_link, config_set, info_fields
 from tests.cluster.node.standalone.clients import STANDALONE, Client
@@ -319,3 +319,18 @@ def test_replicas_with_failed_disks_are_flagged_only_while_a_node_is_healthy():
     assert all("s_down" in each for each in listed(cluster, cluster.primary, "REPLICAS", NAME).values())
     fail_saves(cluster, cluster.primary)
     assert [*listed(cluster, cluster.primary, "REPLICAS", NAME).values()] == ["slave"] * 2
+
+
+@pytest.mark.parametrize("acks", ["0", "1"])
+@pytest.mark.parametrize("port", [PORT, READS])
+def test_a_script_paused_by_a_failover_runs_after_the_demotion(port, acks):
+    cluster = monitored(standalone_replica_port=str(READS), cluster_write_acks=acks)
+    calls = ("'SET', 'a', 1", "'FLUSHALL'")
+    clients = [Client(cluster, cluster.primary, port) for _ in calls]
+    cluster.run(1500)
+    cluster.replica.call("CLUSTER", "FAILOVER")
+    cluster.until(lambda: cluster.primary.node.server.is_paused_for("failover"), 1000)
+    for client, call in zip(clients, calls, strict=True):
+        client.send("EVAL", f"return redis.call({call})", 0)
+    cluster.until(lambda: all(client.replies for client in clients), 5000)
+    assert [client.replies[0][:8] for client in clients] == [b"READONLY"] * 2
