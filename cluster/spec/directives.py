@@ -763,9 +763,14 @@ class Directives:
     hash_max_listpack_value = Memory(64, alias="hash-max-ziplist-value")
     """Maximum field or value size in a hash reported as listpack."""
     list_max_listpack_size = Integer(-2, -INT_MAX - 1, alias="list-max-ziplist-size")
+    """Maximum elements of a list reported as listpack, or -1 to -5 for 4 to 64 kB."""
     list_compress_depth = Integer(0)
     set_max_intset_entries = Integer(512, 0, LONG_MAX)
     """Maximum members of an integer set reported as intset."""
+    set_max_listpack_entries = Integer(128, 0, LONG_MAX)
+    """Maximum members of a set reported as listpack."""
+    set_max_listpack_value = Memory(64)
+    """Maximum member size in a set reported as listpack."""
     zset_max_listpack_entries = Integer(128, 0, LONG_MAX, alias="zset-max-ziplist-entries")
     """Maximum members of a sorted set reported as listpack."""
     zset_max_listpack_value = Memory(64, alias="zset-max-ziplist-value")

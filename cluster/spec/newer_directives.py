@@ -25,8 +25,6 @@ class NewerDirectives:
 
     # Redis 7.2 and 7.4, and so Valkey too
     locale_collate = Text()
-    set_max_listpack_entries = Integer(128, 0, LONG_MAX)
-    set_max_listpack_value = Memory(64)
     cluster_announce_human_nodename = Text(shared=False)
     cluster_ping_interval = Integer(0, 0, LONG_MAX, hidden=True)
     max_new_connections_per_cycle = Integer(10, 1, 1000)

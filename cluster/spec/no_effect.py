@@ -27,7 +27,7 @@ _REASONS: Final = {
     "Writes are always sent to replicas without delay.": "repl-disable-tcp-nodelay",
     "A replica that cannot apply or persist a write logs the error and never exits.": ""
     "propagation-error-behavior replica-ignore-disk-write-errors",
-    "Lists have a fixed, uncompressed layout in memory.": "list-max-listpack-size list-compress-depth "
+    "Lists have a fixed, uncompressed layout in memory.": "list-compress-depth "
     "list-max-ziplist-entries list-max-ziplist-value",
     "One thread serves all clients.": "io-threads io-threads-do-reads io-threads-always-active "
     "min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply "
@@ -36,8 +36,6 @@ _REASONS: Final = {
     "getfenv and setfenv would let scripts escape the sandbox.": "lua-enable-deprecated-api",
     "Scripts are always replicated by their effects.": "lua-replicate-commands",
     "SORT ALPHA and Lua compare strings byte by byte.": "locale-collate",
-    "As in Redis 7.0, a set's encoding is reported as intset or hashtable.": "set-max-listpack-entries "
-    "set-max-listpack-value",
     "Logs and events name a node by its id and address.": "cluster-announce-human-nodename",
     "Gossip follows `cluster-node-timeout` and `cluster-gossip-fanout`.": "cluster-ping-interval "
     "cluster-message-gossip-perc",

@@ -32,7 +32,8 @@ from typing import Any, Protocol
 import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.cluster.spec.syntax import Argument
-from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.list import List
+from starling.cluster.store.values.set import Set
 from tests.parity import corrections
 from tests.parity import draws as st
 from tests.parity.compare import Command, Same, difference, same, some
@@ -487,13 +488,13 @@ class Run:
 
     def _same(self, command: Command, ours: Frame, theirs: Frame) -> bool:
         args = tuple(map(bytes.upper, command))
+        if args[:2] == (b"OBJECT", b"ENCODING") and b"listpack" in (ours.text, theirs.text):
+            # Redis 7.0 has no such lists and sets, and in Redis 7.4 their history counts too.
+            entry = self._local.server.databases[self._local.session.database].peek(command[2])
+            if entry is not None and isinstance(entry.value, List | Set):
+                return {ours.text, theirs.text} <= {b"listpack", b"quicklist", b"hashtable", b"intset"}
         if self._is_redis_7_0:
             ours, theirs = (corrections.as_in_redis_7_0(command, each) for each in (ours, theirs))
-        elif args[:2] == (b"OBJECT", b"ENCODING") and theirs.text == b"listpack":
-            # Starling keeps the names of Redis 7.0, whose lists and sets are never listpacks.
-            entry = self._local.server.databases[0].peek(command[2])
-            is_hash = entry is not None and isinstance(entry.value, Hash)
-            return ours.text in (b"quicklist", b"intset") or (ours.text == b"hashtable" and not is_hash)
         elif args == (b"INFO", b"ERRORSTATS") and self._has_split_errors:
             return True
         else:

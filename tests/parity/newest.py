@@ -26,7 +26,7 @@ _SEPARATOR = (b"PUBLISH", b"__keyevent@0__:separator", b"the next command")
 """Sent after each command, so that the events of a whole pipeline can be told apart."""
 
 KEPT: dict[str, Callable[[Command, Frame], bool]] = {
-    "the encodings and the DUMP format are those of Redis 7.0": lambda args, _: (
+    "the DUMP format is that of Redis 7.0, and an encoding can depend on a value's history": lambda args, _: (
         args[0] in (b"DUMP", b"RESTORE") or args[:2] == (b"OBJECT", b"ENCODING")
     ),
     "the wording of errors is that of Redis 7.0": lambda _, theirs: theirs.text.startswith(b"ERR Unbalanced"),

@@ -58,7 +58,7 @@ def test_each_subcommand_that_redis_lists_is_here(oracle: Oracle) -> None:
     "request_",
     [
         "SDSLEN n", "SDSLEN l", "SDSLEN none", "HTSTATS x", "HTSTATS 99", "HTSTATS-KEY s", "HTSTATS-KEY none",
-        "QUICKLIST l", "QUICKLIST s", "QUICKLIST none", "CLIENT-EVICTION", "PAUSE-CRON 1", "PAUSE-CRON 0",
+        "QUICKLIST big", "QUICKLIST s", "QUICKLIST none", "CLIENT-EVICTION", "PAUSE-CRON 1", "PAUSE-CRON 0",
         "REPLYBUFFER RESIZING 0", "REPLYBUFFER PEAK-RESET-TIME NEVER", "REPLYBUFFER PEAK-RESET-TIME x",
         "REPLYBUFFER OTHER 1", "CLUSTERLINK KILL all x", "CLUSTERLINK KILL", "DROP-CLUSTER-PACKET-FILTER 1",
         "DROP-CLUSTER-PACKET-FILTER -1", "DROP-CLUSTER-PACKET-FILTER x", "AOF-FLUSH-SLEEP 0", "LEAK x",
@@ -70,7 +70,7 @@ def test_replies_of_fault_and_introspection_subcommands(oracle: Oracle, request_
     harness.options.enable_debug_command = "yes"
     replies = []
     for raw in (harness.client.raw, oracle.raw):
-        for filling in ("FLUSHALL", "SET n 12", "SET s text", "RPUSH l 1 two"):
+        for filling in ("FLUSHALL", "SET n 12", "SET s text", "RPUSH l 1 two", "RPUSH big " + "x" * 9000):
             raw(*filling.split())
         replies.append(raw("DEBUG", *request_.split()))
     assert replies[0] == replies[1]
@@ -95,7 +95,7 @@ def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
     return all(facts[0][name] == facts[1][name] for name in (b"refcount", b"encoding", b"serializedlength"))
 
 
-def test_objects(oracle: Oracle) -> None:
+def test_objects(redis_7_4: Oracle) -> None:
     fillings: list[Command] = [
         (b"SET", b"a", b"12"),
         (b"SET", b"b", b"x" * 50),
@@ -106,4 +106,4 @@ def test_objects(oracle: Oracle) -> None:
         (b"ZADD", b"g", b"1", b"two"),
     ]
     questions: list[Command] = [(b"DEBUG", b"OBJECT", args[1]) for args in fillings]
-    play(oracle, [*fillings, *questions], same=same_object)
+    play(redis_7_4, [*fillings, *questions], same=same_object)

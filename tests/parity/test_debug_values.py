@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from starling.cluster.commands.server.debug_protocol import REPLIES
@@ -41,11 +43,12 @@ def test_large_elements_get_plain_quicklist_nodes(oracle: Oracle) -> None:
     sizes = (b"0", b"1", b"-1", b"x", b"2b", b"4gb", b"4293918720", b"4293918721", b"1kb", b"")
     script: list[Command] = [(*threshold, size) for size in sizes]
     script += [threshold, (*threshold, b"10"), (b"RPUSH", b"list", *elements), (b"DUMP", b"list")]
+    script += [(b"RPUSH", b"list", Random(0).randbytes(9000))]  # Now it is too large for a listpack.
     script += [(b"DEBUG", b"OBJECT", b"list"), (*threshold, b"0")]
     play(oracle, script, same=same_object)
 
 
-def test_listpacks(oracle: Oracle) -> None:
+def test_listpacks(redis_7_4: Oracle) -> None:
     fillings: list[Command] = [
         (b"SET", b"a", b"12"),
         (b"RPUSH", b"b", b"1", b"two"),
@@ -62,4 +65,4 @@ def test_listpacks(oracle: Oracle) -> None:
         (b"DEBUG", b"SET-DISABLE-DENY-SCRIPTS"),
         (b"DEBUG", b"RELOAD", b"WHAT"),
     ]
-    play(oracle, [*fillings, *questions, *rest])
+    play(redis_7_4, [*fillings, *questions, *rest])

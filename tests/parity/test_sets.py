@@ -51,3 +51,17 @@ def test_an_intset_is_listed_in_order(oracle: Oracle) -> None:
     script += [(b"SMEMBERS", b"a"), (b"SSCAN", b"a", b"0"), (b"SUNION", b"b", b"a"), (b"SINTER", b"a", b"b")]
     script += [(b"SDIFF", b"a", b"c"), (b"SRANDMEMBER", b"a", b"4")]
     play(oracle, script, same=exact)
+
+
+@pytest.mark.parametrize(("fill", "drop"), [(b"SADD", b"SPOP"), (b"RPUSH", b"RPOP")])
+@pytest.mark.parametrize(
+    ("count", "size"),
+    [(1, 2), (2, 64), (1, 65), (128, 64), (129, 5), (1000, 5), (2000, 5), (1, 8100), (1, 8200)],
+)
+def test_small_sets_and_lists_are_listpacks(
+    newest: list[Oracle], fill: bytes, drop: bytes, count: int, size: int
+) -> None:
+    elements = [(b"%d" % number).rjust(size, b"x") for number in range(count)]
+    encoding = (b"OBJECT", b"ENCODING", b"a")
+    script = [(fill, b"a", *elements), encoding, (drop, b"a", b"%d" % (count * 3 // 4)), encoding]
+    play(newest[0], script, same=lambda command, *_: command[0] == drop)

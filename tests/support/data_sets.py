@@ -245,8 +245,15 @@ class Reader:
         found: Content = {}
         for location, kind, each in zip(locations, kinds, requests, strict=True):
             key_replies = [next(replies) for _ in each][1:]
+            key_replies[-1] = without_listpack(kind, key_replies[-1])
             found[location] = [_canonical(kind, key_replies[0], without), *key_replies[1:]]
         return found
+
+
+def without_listpack(kind: bytes, encoding: bytes) -> bytes:
+    """Takes the replies of TYPE and OBJECT ENCODING, and returns the latter as Redis 7.0 would give it."""
+    older = {b"+list\r\n": b"quicklist", b"+set\r\n": b"hashtable"}.get(kind)
+    return b"$9\r\n%b\r\n" % older if older and b"listpack" in encoding else encoding
 
 
 def _read_commands(key: bytes, kind: str) -> list[Command]:

@@ -7,4 +7,4 @@ from starling.cluster.store.key_entry cimport access_of, string_size, value_in
 cdef object _frequency(Context ctx, bytes key)
 cdef object _idle_seconds(Context ctx, bytes key)
 cpdef object references(object value)
-cpdef str encoding(object value)
+cpdef str encoding(Context ctx, object value)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.keys.generic import lookup_no_touch
+from starling.cluster.commands.keys.listpacks import counts_as_listpack
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
@@ -43,7 +44,7 @@ container("OBJECT", "Inspects how keys are stored", group="generic", since="2.2.
 def object_encoding(ctx: Context, key: bytes) -> Reply:
     """Returns the encoding of a key's value."""
     entry = lookup_no_touch(ctx, key, notifies=False)
-    return None if entry is None else encoding(value_in(entry)).encode()
+    return None if entry is None else encoding(ctx, value_in(entry)).encode()
 
 
 @command(
@@ -122,6 +123,11 @@ def object_help(_ctx: Context) -> Reply:
     return help_of("OBJECT")
 
 
-def encoding(value: Value) -> str:
+def encoding(ctx: Context, value: Value) -> str:
     """Returns the name that OBJECT ENCODING reports for a value."""
-    return string_encoding(value) if isinstance(value, (bytes, bytearray)) else value.encoding()
+    if isinstance(value, (bytes, bytearray)):
+        return string_encoding(value)
+    name = value.encoding()
+    if name in ("quicklist", "hashtable") and counts_as_listpack(value, ctx.server.options):
+        return "listpack"
+    return name

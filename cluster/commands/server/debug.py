@@ -65,7 +65,7 @@ def _object(ctx: Context, args: Sequence[bytes]) -> Reply:
     size = len(dump(entry.value, plain_bytes=ctx.server.plain_bytes)) - _PAYLOAD_FRAME_BYTES
     return Status(
         f"Value at:{id(entry.value):#x} refcount:{references(entry.value)}"
-        f" encoding:{encoding(entry.value)} serializedlength:{size}"
+        f" encoding:{encoding(ctx, entry.value)} serializedlength:{size}"
         f" lru:{entry.access_ms // 1000 & _LRU_CLOCK_MASK} lru_seconds_idle:{idle_s}"
         f"{_quicklist(ctx, entry.value)}".encode()
     )
@@ -73,7 +73,7 @@ def _object(ctx: Context, args: Sequence[bytes]) -> Reply:
 
 def _quicklist(ctx: Context, value: Value) -> str:
     """Returns DEBUG OBJECT's ql_* fields, based on the quicklist nodes that DUMP would write for a list."""
-    if not isinstance(value, List):
+    if not isinstance(value, List) or encoding(ctx, value) != "quicklist":
         return ""
     nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))
     options = ctx.server.options
@@ -92,7 +92,7 @@ def _listpack(ctx: Context, args: Sequence[bytes]) -> Reply:
     entry = ctx.db.peek(args[0])
     if entry is None:
         raise CommandError(NO_SUCH_KEY)
-    if not encoding(entry.value).startswith("listpack"):
+    if not encoding(ctx, entry.value).startswith("listpack"):
         raise CommandError("ERR Not a listpack encoded object.")
     size = len(dump(entry.value, compress=False)) - _PAYLOAD_FRAME_BYTES
     ctx.server.host.log("notice", f"Listpack: {len(entry.value)} elements, {size} bytes")

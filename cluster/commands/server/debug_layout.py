@@ -35,7 +35,7 @@ def _entry(ctx: Context, key: bytes) -> KeyEntry:
 def string_length(ctx: Context, args: Sequence[bytes]) -> Reply:
     """Handles DEBUG SDSLEN: reports the length and allocated size of a key and its string value."""
     key, value = args[0], _entry(ctx, args[0]).value
-    if not isinstance(value, (bytes, bytearray)) or encoding(value) == "int":
+    if not isinstance(value, (bytes, bytearray)) or encoding(ctx, value) == "int":
         raise CommandError("ERR Not an sds encoded string.")
     return Status(
         b"key_sds_len:%d, key_sds_avail:0, key_zmalloc: %d, val_sds_len:%d, val_sds_avail:0, val_zmalloc: %d"
@@ -67,7 +67,7 @@ def tables(ctx: Context, args: Sequence[bytes]) -> Reply:
 def table(ctx: Context, args: Sequence[bytes]) -> Reply:
     """Handles DEBUG HTSTATS-KEY: reports the number of elements in a hashtable or skiplist value."""
     value = _entry(ctx, args[0]).value
-    if encoding(value) not in ("hashtable", "skiplist"):
+    if encoding(ctx, value) not in ("hashtable", "skiplist"):
         raise CommandError("ERR The value stored at the specified key is not represented using an hash table")
     return Verbatim(b" number of elements: %d\n" % len(value))
 
@@ -86,7 +86,7 @@ def sizes(_ctx: Context, _args: Sequence[bytes]) -> Reply:
 def quicklist(ctx: Context, args: Sequence[bytes]) -> Reply:
     """Handles DEBUG QUICKLIST: logs the sizes of the quicklist nodes that DUMP would write for a list."""
     value = _entry(ctx, args[0]).value
-    if encoding(value) != "quicklist":
+    if encoding(ctx, value) != "quicklist":
         raise CommandError("ERR Not a quicklist encoded object.")
     nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))
     node_sizes = " ".join(str(len(content)) for _, content in nodes)

@@ -43,3 +43,9 @@ class FixedLimits:
 
 
 DEFAULT_LIMITS: Final = FixedLimits()
+
+PACKED_SET_MEMBERS_MAX: Final = 128
+PACKED_SET_BYTES_MAX: Final = 8192
+"""A set that is not an intset stays packed while it has at most this many members, and their number times the
+size of an added member is at most this many bytes. No directive changes that.
+"""

@@ -44,7 +44,7 @@ class List(Packed):
         return result
 
     def encoding(self) -> str:
-        """Returns the name that OBJECT ENCODING reports. In Redis 7.0 every list is a quicklist."""
+        """Returns the name that OBJECT ENCODING reports, unless the list counts as a listpack."""
         return "quicklist"
 
     def _stored(self) -> Elements | None:

@@ -7,7 +7,12 @@ from random import Random
 
 from starling.cluster.store.key_entry import register_packed_type
 from starling.cluster.store.values.intset import PackedSet
-from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
+from starling.cluster.store.values.limits import (
+    DEFAULT_LIMITS,
+    PACKED_SET_BYTES_MAX,
+    PACKED_SET_MEMBERS_MAX,
+    Limits,
+)
 from starling.cluster.store.values.member_table import MemberTable
 from starling.cluster.store.values.sampling import random_index, random_indexes, scan_stop
 from starling.cluster.store.values.signals import handle_signals
@@ -18,12 +23,9 @@ from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.writer import Writer
 from starling.protocol.resp.builder import ReplyBuilder
 
-SMALL_MEMBERS_MAX = 128
-SMALL_BYTES_MAX = 8192
-"""A set that is not an intset stays packed while it has at most SMALL_MEMBERS_MAX members and that number
-times the size of an added member is at most this. Redis 7.2 packs such sets too, but OBJECT ENCODING reports
-hashtable, as Redis 7.0 does.
-"""
+SMALL_MEMBERS_MAX = PACKED_SET_MEMBERS_MAX
+SMALL_BYTES_MAX = PACKED_SET_BYTES_MAX
+"""C constants in the compiled build."""
 
 SCANNED_AT_ONCE_MAX = 64
 """SSCAN returns a set of up to this size in one step, whatever COUNT is."""
@@ -88,7 +90,7 @@ class Set(PackedSet):
         return result
 
     def encoding(self) -> str:
-        """Returns the name that OBJECT ENCODING reports."""
+        """Returns the name that OBJECT ENCODING reports, unless the set counts as a listpack."""
         return "hashtable" if self.is_converted() else "intset"
 
     def table(self) -> MemberTable | None:

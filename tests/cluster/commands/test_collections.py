@@ -139,7 +139,10 @@ def test_a_read_counts_a_hit_or_a_miss(local: Local) -> None:
     [
         ("hash-max-listpack-entries", "1", "HSET k a 1 b 2", b"hashtable"),
         ("hash-max-listpack-value", "3", "HSET k a long", b"hashtable"),
-        ("set-max-intset-entries", "1", "SADD k 1 2", b"hashtable"),
+        ("set-max-intset-entries", "1", "SADD k 1 2", b"listpack"),
+        ("set-max-listpack-entries", "1", "SADD k a b", b"hashtable"),
+        ("set-max-listpack-value", "3", "SADD k long", b"hashtable"),
+        ("list-max-listpack-size", "1", "RPUSH k a b", b"quicklist"),
         ("zset-max-listpack-entries", "0", "ZADD k 1 a", b"skiplist"),
         ("zset-max-listpack-value", "3", "ZADD k 1 long", b"skiplist"),
     ],

@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[3]
 STARTUP_FUNCTIONS = {"__init__", "main", "load_core", "_run", "_allow_clients", "open_bus"}
 """These functions run only at startup, so a directive that only they read ignores CONFIG SET."""
 
-REPORTED_ONLY = {"hz", "list_compress_depth", "list_max_listpack_size"}
+REPORTED_ONLY = {"hz", "list_compress_depth"}
 """Directives that are read only to be reported by INFO or DEBUG OBJECT."""
 
 

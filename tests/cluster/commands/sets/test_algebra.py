@@ -86,4 +86,4 @@ def test_results_match_python_sets_for_every_combination_of_forms(seed: int) -> 
             assert sorted(local.call("SMEMBERS", "out")) == sorted(expected)
             if expected:
                 is_intset = len(expected) <= 512 and all(each.lstrip(b"-").isdigit() for each in expected)
-                assert local.call("OBJECT", "ENCODING", "out") == (b"intset" if is_intset else b"hashtable")
+                assert (local.call("OBJECT", "ENCODING", "out") == b"intset") == is_intset
