@@ -19,7 +19,7 @@ cdef class _Parser:
     cdef object schema
     cdef QueryOptions options
     cdef dict powers, fields
-    cdef Py_ssize_t depth, field_at
+    cdef Py_ssize_t depth, field_at, negations
     cdef tuple scope
     cdef bint is_scoped, is_explaining
     cdef set closed, phrases

@@ -88,7 +88,7 @@ class _Parser:
         self.is_explaining = options.notes is not None
         self.powers = _LEGACY_POWERS if self.tokens.is_legacy else _POWERS
         self.fields = schema.by_name
-        self.depth = 0
+        self.depth = self.negations = 0
         # The TEXT fields that a word is looked for in, and whether `@name:` chose them.
         self.scope: tuple[bytes, ...] | None = None
         self.is_scoped = False
@@ -194,7 +194,9 @@ class _Parser:
         if kind in ("-", "~"):
             tokens.take(kind)
             first = len(self.terms)
+            self.negations += kind == "-"
             node = self.expression(self.powers[kind])
+            self.negations -= kind == "-"
             self.drop_stems(first)
             return node and (Not(node) if kind == "-" else Optional(node))
         if kind in PATTERN_KINDS:
@@ -216,7 +218,8 @@ class _Parser:
                 self.vectors.append(condition)
             return self.checked(condition)
         outer = self.scope, self.is_scoped
-        self.narrow(names)
+        # Clients expect no match in a NOINDEX field. Only a negation would turn that into a wrong one.
+        self.narrow(names if self.negations else [each for each in names if not self.is_unindexed_text(each)])
         self.is_scoped = True
         node = self.expression(_AND)
         self.scope, self.is_scoped = outer
@@ -252,6 +255,10 @@ class _Parser:
     def check_empty(self, pattern: Pattern, names: tuple[bytes, ...]) -> None:
         if pattern.kind == "exact" and not any("INDEXEMPTY" in self.fields[name].flags for name in names):
             raise CommandError(_NEEDS_INDEXEMPTY)
+
+    def is_unindexed_text(self, name: bytes) -> bool:
+        field = self.fields.get(name)
+        return field is not None and field.kind == "TEXT" and "NOINDEX" in field.flags
 
     def narrow(self, names: Collection[bytes]) -> None:
         for name in names:

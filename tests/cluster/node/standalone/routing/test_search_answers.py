@@ -17,6 +17,7 @@ FIELDS = {
     "state": "TAG",
     "kind": "TAG",
     "hidden": "TAG NOINDEX",
+    "note": "TEXT NOINDEX",
     "id": "NUMERIC SORTABLE",
     "n": "NUMERIC",
     "rare": "NUMERIC",
@@ -66,10 +67,16 @@ def test_a_word_after_a_line_break_is_highlighted(call):
         ("FT.SEARCH h * FILTER N 0 1", b"Unknown field `N`"),
         ("FT.SEARCH h -@state:private", b"Expected a TEXT field, but `state` is TAG"),
         ("FT.SEARCH h -@hidden:{x}", b"Field `hidden` cannot be searched"),
+        ("FT.SEARCH h '-(hello @note:x)'", b"Field `note` cannot be searched"),
     ],
 )
 def test_a_condition_that_cannot_be_tested_is_an_error(call, line, error):
     assert is_error(call(line), error)
+
+
+def test_words_are_not_found_in_a_field_without_an_index(call):
+    assert call("FT.SEARCH h @note:hel*") == [0]
+    assert call("FT.SEARCH h '(-absent) @note|body:hello' NOCONTENT") == [1, b"h:00"]
 
 
 def test_numbers_are_returned_as_stored(call):
