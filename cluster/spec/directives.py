@@ -690,8 +690,8 @@ class Directives:
     standalone_wait_ms = Integer(30000, 100, INT_MAX)
     """Milliseconds that a client of `standalone-port` waits for a primary before it gets an error."""
     standalone_split_transactions = Boolean(default=False)
-    """On `standalone-port` of a sharded cluster, run a `MULTI` without `WATCH` as one transaction per slot,
-    instead of refusing it. It is then not atomic."""
+    """On `standalone-port` of a sharded cluster, split `MSET`, `JSON.MSET` and a `MULTI` without `WATCH` by
+    slot, instead of refusing them if they span slots. They are then not atomic."""
     standalone_replica_port = Integer(0, 0, 65535, shared=False)
     """A port on which a replica of an unsharded cluster serves reads itself, as a standalone replica.
     `sentinel-port` lists replicas with it. 0 disables it."""

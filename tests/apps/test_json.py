@@ -22,7 +22,9 @@ PROTOCOLS = pytest.mark.parametrize("options", [{}, {"protocol": 2}, {"protocol"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(replicas=0, write_acks=0, one_address=True, node_timeout_ms=30_000) as running:
+    with Cluster(
+        replicas=0, write_acks=0, one_address=True, node_timeout_ms=30_000, standalone_split_transactions=True
+    ) as running:
         yield running
 
 

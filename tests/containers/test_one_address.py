@@ -43,7 +43,9 @@ def project(engine):
 
 
 def test_plain_clients_on_the_host_and_in_a_container_reach_all_shards(project):
-    assert [project.cli(node, "MSET a 1 b 2 c 3") for node in project.ports] == ["OK"] * 3
+    assert [project.cli(node, "SET a 1", "SET b 2", "SET c 3").split() for node in project.ports] == [
+        ["OK"] * 3
+    ] * 3
     assert project.compose("exec", "admin", "python", "-c", APPLICATION) == "[b'1', b'2', b'3']"
 
 

@@ -98,7 +98,7 @@ def _scores(client, name):
 
 def _check_routing(one, other, name):
     keys = [f"{name}:string:{number}" for number in range(KEYS)]
-    one.call("MSET", *(each for key in keys for each in (key, key)))
+    one.call_all([("SET", key, key) for key in keys])
     assert other.call("MGET", *keys) == [key.encode() for key in keys]
     sha = one.call("SCRIPT", "LOAD", f"return redis.call('DEL', KEYS[1]) -- {name}")
     assert [other.call("EVALSHA", sha, 1, key) for key in keys] == [1] * KEYS

@@ -56,7 +56,7 @@ def test_redis_py_uses_all_shards_with_tls_and_a_password(start, tmp_path, certi
         start, tmp_path, *arguments, prefix="tls-", ssl=True, ssl_ca_certs=certificates.ca_file, password="pw"
     )
     client, keys = shards.client, shards.keys
-    assert client.mset(dict.fromkeys(keys, 1))
+    assert all(client.set(key, 1) for key in keys)
     assert [admin.dbsize() for admin in shards.admins] == [1, 1, 1]
     assert sorted(client.scan_iter()) == sorted(keys)
     with client.lock("lock"):

@@ -65,8 +65,15 @@ class Site(ExitStack):
         (admin.folder / "variables").touch()
         for name in self.names:
             self.add_host(name, release)
-        numbers = () if self.is_sharded else (2, 4, 5, 6, 7)
-        self.follow("production.md", "Start the cluster", *numbers)
+        start = "production.md", "Start the cluster"
+        self.follow(*start, 2)
+        if self.is_sharded:
+            self.follow(*start, 3)
+            # The tests write to all shards with one MSET.
+            self.shell(
+                "sed -i '/^standalone-split-transactions /d; $a standalone-split-transactions yes' 7000.conf"
+            )
+        self.follow(*start, 4, 5, 6, 7)
 
     def disk(self, name):
         return self._hosts[name].folder / "lib/starling/7000"

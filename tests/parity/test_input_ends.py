@@ -229,11 +229,11 @@ def redis(tmp_path_factory):
         yield cache(lambda case: (play(port, case), effects_on(port)))
 
 
-PATIENT = {"cluster_write_acks_timeout_ms": "30000"}
+SETTINGS = {"cluster_write_acks_timeout_ms": "30000", "standalone_split_transactions": "yes"}
 
 
 def simulated_port(kind):
-    settings = PATIENT | {"cluster_node_timeout": "15000"}
+    settings = SETTINGS | {"cluster_node_timeout": "15000"}
     if kind == "plain":
         cluster, (host,) = standalone(1, appendonly="yes", appendfsync="always")
         return SimulatedPort(cluster, host, PORT, [host], host)
@@ -257,7 +257,7 @@ def real_port(kind):
             yield port
         return
     shape = {"one_address": True, "replicas": 0} if kind == "one-address" else {"unsharded": True}
-    with Cluster(node_timeout_ms=60_000, cluster_settle_ms=100, **shape, **PATIENT) as cluster:
+    with Cluster(node_timeout_ms=60_000, cluster_settle_ms=100, **shape, **SETTINGS) as cluster:
         primaries = [*dict.fromkeys(map(cluster.primary_of, TAGS))]
         entry = next(each for each in cluster.nodes if (each in primaries) != (kind == "relayed"))
         number = entry.port if kind == "write-acks" else entry.standalone_port

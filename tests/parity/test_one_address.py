@@ -32,7 +32,7 @@ ONE_CLIENT = {"hashes": hashes.FAMILY} | {
     if isinstance(family, drive.Family) and name not in ("scripts", "functions")
 }
 SEVERAL_CLIENTS = {"pubsub": pubsub.FAMILY} | {name: FAMILIES[name] for name in ("blocking", "transactions")}
-SPLIT = {"mget", "mset", "del", "unlink", "exists", "touch"}
+SPLIT = {"mget", "del", "unlink", "exists", "touch"}
 LEFT_OUT = ("@", "debug", "object|encoding", "select", "swapdb", "move")
 """The fuzzer's markers for expiry, and what is about one node or several databases."""
 UNAVAILABLE = {"SELECT", "SWAPDB", "CLIENT", "SSUBSCRIBE", "SUNSUBSCRIBE", "SPUBLISH"}

@@ -66,8 +66,8 @@ def test_the_url_reaches_all_shards_and_a_new_node_gets_the_port_after_a_restart
     given = ("--port", free_port(4), *options(standalone_port=standalone))
     output = run("up", "--detach", *folder, "--one-address", "--replicas", 0, *given)
     with redis.Redis.from_url(url_in(output)) as client:
-        assert client.mset({"a": 1, "b": 2, "c": 3})
         assert client.config_set("standalone-split-transactions", "yes")
+        assert client.mset({"a": 1, "b": 2, "c": 3})
     run("down", *folder)
     run("up", "--detach", *folder, "--primaries", 4)
     with redis.Redis(HOST, standalone + 3) as client:

@@ -17,7 +17,7 @@ from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatc
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.request import Request, compound
 from starling.cluster.node.standalone.routing.scripts import attach_script
-from starling.cluster.node.standalone.routing.splitting import is_splittable, run_split
+from starling.cluster.node.standalone.routing.splitting import is_splittable, run_split, sets_values
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
@@ -120,7 +120,9 @@ class RoutedClient(RequestRouter):
             request = Request(argv, slot, entry.may_replicate)
             if entry.runs_scripts and not attach_script(self._server, request, entry, argv):
                 return False
-        elif is_splittable(entry, argv):
+        elif is_splittable(entry, argv) and (
+            not sets_values(entry) or server.options.standalone_split_transactions
+        ):
             request = compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         else:
             return False

@@ -49,9 +49,7 @@ class Dispatcher:
         is_login = entry.name == "auth" or (entry.name == "hello" and len(argv) > 4)
         if is_login and not self._tunnels.core.voters.can_reach_majority():
             return _ISOLATED
-        return refusal(
-            entry, argv, self._tunnels.server.events, is_in_transaction=self._session.queue is not None
-        )
+        return refusal(entry, argv, self._tunnels.server, is_in_transaction=self._session.queue is not None)
 
     def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
         session = self._session

@@ -7,6 +7,7 @@ from starling.protocol.resp.reply_scanner cimport interleave_arrays
 
 
 cpdef bint is_splittable(CommandEntry entry, list argv) except -1
+cpdef bint sets_values(CommandEntry entry) except -1
 @cython.locals(index=Py_ssize_t, end=Py_ssize_t, command=list, slot=object)
 cpdef dict split(list argv, Py_ssize_t key_step, Py_ssize_t last_key)
 @cython.locals(number_of=dict, number=object, index=Py_ssize_t, end=Py_ssize_t, command=list)

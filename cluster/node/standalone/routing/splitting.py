@@ -32,6 +32,13 @@ def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:
     return entry.name in SPLITTABLE and (len(argv) - 1) % entry.key_step == 0
 
 
+def sets_values(entry: CommandEntry) -> bool:
+    """Returns whether a splittable command is MSET or JSON.MSET. If two of those are split at the same time,
+    each key can keep the value of another one, so they need `standalone-split-transactions`.
+    """
+    return entry.key_step > 1
+
+
 def split(argv: list[bytes], key_step: int, last_key: int) -> dict[int, list[bytes]]:
     """Returns the command for each slot. `last_key` counts from the end, as in COMMAND INFO."""
     if key_step == 3:

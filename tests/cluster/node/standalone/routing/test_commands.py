@@ -22,6 +22,13 @@ def client(cluster):
     assert not any(host.node.errors.count for host in cluster.hosts)
 
 
+@pytest.fixture
+def splitting(client):
+    assert client.call("CONFIG", "SET", "standalone-split-transactions", "yes") == b"OK"
+    yield
+    assert client.call("CONFIG", "SET", "standalone-split-transactions", "no") == b"OK"
+
+
 def test_primaries_replicas_and_spares_serve_every_key(cluster, client):
     for count, host in enumerate(cluster.hosts, 1):
         client = cluster.plain(host)
@@ -36,6 +43,7 @@ def test_a_long_pipeline_keeps_its_order(client):
     assert ask(client, *lines) == [n if n % 200 else b"PONG" for n in range(600)]
 
 
+@pytest.mark.usefixtures("splitting")
 def test_commands_are_split_across_slots(client):
     assert ask(
         client,
@@ -49,6 +57,19 @@ def test_commands_are_split_across_slots(client):
     assert client.call("MSET", "a", 1, "b") == b"ERR wrong number of arguments for 'mset' command"
 
 
+@pytest.mark.parametrize("line", ["MSET {a}1 1 %s 2", "JSON.MSET {a}1 $ 1 %s $ 2"])
+def test_a_write_of_several_values_needs_one_slot(client, line):
+    """The first request in one slot lets the later ones bypass the engine."""
+    before, stored, after = ask(client, line % "b", line % "{a}2", line % "b")
+    assert before == after
+    assert before.startswith(b"CROSSSLOT")
+    assert b"standalone-split-transactions" in before
+    assert stored == b"OK"
+    assert ask(client, "MULTI", line % "b", "EXEC")[-1].startswith(b"CROSSSLOT")
+    assert ask(client, "EXISTS {a}1 {a}2 b", "DEL {a}1 {a}2 b") == [2, 2]
+
+
+@pytest.mark.usefixtures("splitting")
 def test_an_error_says_whether_other_slots_were_written(cluster, client):
     own, full, _ = cluster.shard_keys()
     config_set(cluster.shards[1:2], "min-replicas-to-write", "2")
@@ -59,6 +80,7 @@ def test_an_error_says_whether_other_slots_were_written(cluster, client):
     assert [b"may have been applied" in each for each in errors] == [False, True, True]
 
 
+@pytest.mark.usefixtures("splitting")
 def test_listings_and_flushes_cover_all_shards(client):
     keys = sorted([b"k%d" % n for n in range(50)] + [b"{t}%d" % n for n in range(50)])
     client.call("MSET", *(arg for key in keys for arg in (key, 1)))
@@ -107,13 +129,12 @@ def test_watches_follow_the_session(client):
     assert ask(client, "WATCH a", "WATCH b")[-1].startswith(b"CROSSSLOT")
 
 
-def test_transactions_can_be_split(cluster, client):
-    assert client.call("CONFIG", "SET", "standalone-split-transactions", "yes") == b"OK"
+@pytest.mark.usefixtures("splitting")
+def test_transactions_can_be_split(cluster):
     replies = ask(
         cluster.plain(cluster.hosts[4]), "MULTI", "MSET a 1 b 2", "PING", "INCR b", "MGET b a", "EXEC"
     )
     assert replies[-1] == [b"OK", b"PONG", 3, [b"3", b"1"]]
-    client.call("CONFIG", "SET", "standalone-split-transactions", "no")
 
 
 def test_scripts_and_functions_run_on_every_shard(cluster, client):
@@ -169,6 +190,7 @@ def test_suppressed_replies_and_protocol_errors_keep_their_place(client):
     assert list(iter(client.reply, None)) == [2, b"OK", 4, b"ERR Protocol error: invalid multibulk length"]
 
 
+@pytest.mark.usefixtures("splitting")
 def test_wait_covers_the_shards_that_were_written(client):
     assert ask(client, "MSET a 1 b 2 c 3", "WAIT 1 0", "WAIT 2 10", "WAITAOF 1 1 0") == [b"OK", 1, 1, [1, 1]]
 

@@ -1,5 +1,7 @@
 """Tests for MGET, EXISTS and TOUCH on standalone-port, which send each shard one request."""
 
+from functools import partial
+
 import pytest
 
 from starling.protocol.keyslot import key_slot
@@ -7,6 +9,9 @@ from tests.cluster.node.simulated import config_set, info_fields
 from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of
 
 pytestmark = pytest.mark.slow
+
+Splitting = partial(Routed, standalone_split_transactions="yes")
+"""MSET fills these clusters."""
 
 
 def filled(cluster):
@@ -24,7 +29,7 @@ def mget_calls(cluster):
 
 @pytest.mark.parametrize("pause", [[], ["CLIENT", "PAUSE", "60000", "WRITE"]])
 def test_each_shard_gets_one_request(pause):
-    cluster = Routed()
+    cluster = Splitting()
     client, keys = filled(cluster)
     for host in cluster.shards * bool(pause):  # This leaves the fast path.
         assert host.call(*pause) == b"OK"
@@ -35,7 +40,7 @@ def test_each_shard_gets_one_request(pause):
 
 
 def test_a_refused_read_stays_between_the_writes_around_it():
-    cluster = Routed()
+    cluster = Splitting()
     (_, source, target), (client, keys) = cluster.shards, filled(cluster)
     slot = str(key_slot(keys[1]))
     assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
@@ -48,7 +53,7 @@ def test_a_refused_read_stays_between_the_writes_around_it():
 
 
 def test_expired_keys_of_several_slots_are_not_one_transaction():
-    cluster = Routed(6, replicas=1, enable_debug_command="yes")
+    cluster = Splitting(6, replicas=1, enable_debug_command="yes")
     (client, keys), primary = filled(cluster), cluster.shards[0]
     replica = replica_of(cluster, primary)
     assert primary.call("DEBUG", "SET-ACTIVE-EXPIRE", "0") == b"OK"
@@ -61,7 +66,7 @@ def test_expired_keys_of_several_slots_are_not_one_transaction():
 
 
 def test_slot_statistics_count_each_key_as_a_request_of_its_own():
-    cluster = Routed()
+    cluster = Splitting()
     (client, keys), owner = filled(cluster), cluster.shards[1]
     config_set([owner], "cluster-slot-stats-enabled", "yes")
     slots = [str(key_slot(key)) for key in keys[1::3]]
@@ -78,7 +83,7 @@ def test_slot_statistics_count_each_key_as_a_request_of_its_own():
 
 
 def test_a_read_of_many_open_slots_does_not_back_off_while_it_progresses():
-    cluster = Routed(standalone_wait_ms="3000")
+    cluster = Splitting(standalone_wait_ms="3000")
     (_, source, target), client = cluster.shards, cluster.plain()
     keys = [cluster.key_on(source, f"{number}:").encode() for number in range(60)]
     assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
@@ -93,7 +98,7 @@ def test_a_read_of_many_open_slots_does_not_back_off_while_it_progresses():
 
 
 def test_a_large_read_backs_off_and_times_out_as_one_while_the_cluster_is_down():
-    cluster = Routed(standalone_wait_ms="3000", cluster_require_full_coverage="yes")
+    cluster = Splitting(standalone_wait_ms="3000", cluster_require_full_coverage="yes")
     (entry, _, victim), client = cluster.shards, cluster.plain()
     keys = [cluster.key_on(entry, f"{number}:") for number in range(500)]
     victim.crash()
@@ -105,7 +110,7 @@ def test_a_large_read_backs_off_and_times_out_as_one_while_the_cluster_is_down()
 
 
 def test_a_dead_shard_does_not_hold_back_the_parts_for_others():
-    cluster = Routed(standalone_wait_ms="1000", cluster_require_full_coverage="no")
+    cluster = Splitting(standalone_wait_ms="1000", cluster_require_full_coverage="no")
     (entry, healthy, dead), client = cluster.shards, cluster.plain()
     keys = {cluster.key_on(healthy, f"{number}:") for number in range(600)}
     key = cluster.key_on(dead)
