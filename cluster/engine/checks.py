@@ -11,11 +11,12 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
-from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot
+from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot, is_custom
 from starling.cluster.engine.unknown import unknown_subcommand
 from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
+from starling.cluster.server.selection import NO_DATABASE, is_selectable
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.errors import LOADING
@@ -171,6 +172,19 @@ def check_acl(server: Server, request: Request) -> Reply:
         # Libraries send it on every connection. This is the reply of Redis, which logs no denial.
         return unknown_subcommand(request.argv)
     return denied(server, request.session, request.entry.spec, request.argv)
+
+
+def check_database(server: Server, request: Request) -> Reply:
+    """Keeps a client from using another database than it has asked for. So a SELECT that would fail is not
+    queued, because EXEC would go on after it.
+    """
+    session, entry = request.session, request.entry
+    if entry.name == "select" and session.queue is not None and not is_selectable(server, request.argv[1]):
+        return ErrorReply(b"ERR DB index is out of range")
+    if session.origin.has_database or "pubsub" in entry.flags:
+        return PASS
+    uses_data = entry.is_keyed or entry.runs_scripts or not entry.flags.isdisjoint(("readonly", "write"))
+    return NO_DATABASE if uses_data or entry.spec.group == "search" or is_custom(entry.spec) else PASS
 
 
 def check_slot(server: Server, request: Request) -> Reply:
@@ -526,6 +540,7 @@ CHECKS: tuple[Check, ...] = (
     check_authenticated,
     check_shared_state,
     check_acl,
+    check_database,
     check_slot,
     check_redirect,
     check_restart_verified,

@@ -49,7 +49,7 @@ class FastPath:
             return False
         return (
             session.queue is None
-            or entry.is_queued
+            or (entry.is_queued and entry.name != "select")
             or (entry.name == "exec" and self._may_run_queue(session))
         )
 
@@ -158,7 +158,7 @@ class FastPath:
 def _is_plain(session: Session) -> bool:
     """Returns whether nothing about this client calls for the checks."""
     if session.origin is not session.plain_origin:  # An origin never changes, but is slow to read.
-        if session.origin.is_sentinel or session.origin.router is not None:
+        if session.origin.is_sentinel or session.origin.router is not None or not session.origin.has_database:
             return False
         session.plain_origin, session.stream = session.origin, session.origin.stream
     return (

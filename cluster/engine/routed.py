@@ -197,6 +197,7 @@ _CLIENT_CHECKS: Final[tuple[Check, ...]] = (
     checks.check_authenticated,
     checks.check_shared_state,
     checks.check_acl,
+    checks.check_database,
     checks.check_subscriber_mode,
     checks.check_busy_script,
 )

@@ -45,6 +45,7 @@ class ClientOrigin(NamedTuple):
     is True if it connected to standalone-replica-port, where it is served by this node in any role.
     `is_sentinel` is True for a client of sentinel-port. In a sharded cluster, a client of standalone-port
     has a `router` on the node that it connected to, and a `stream` on the nodes that run its requests.
+    `has_database` is False from a refused SELECT until the next one that succeeds.
     """
 
     by_tls: bool = False
@@ -56,6 +57,7 @@ class ClientOrigin(NamedTuple):
     is_sentinel: bool = False
     router: Router | None = None
     stream: StreamState | None = None
+    has_database: bool = True
 
 
 PLAIN_ORIGIN: Final = ClientOrigin()

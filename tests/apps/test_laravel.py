@@ -83,3 +83,10 @@ def test_every_job_that_was_reported_as_queued_runs_once():
         assert [job for app in apps for job in app.queued if job not in ran] == []
         assert set(ran.values()) == {1}
         assert all(any(error.startswith("UNCERTAIN ") for error in app.errors) for app in apps)
+
+
+def test_flushing_a_cache_in_a_refused_database_keeps_the_jobs():
+    with Cluster(one_address=True, replicas=0) as cluster, application(cluster.nodes[0], "push") as app:
+        app.dispatch()
+        assert app.ask("flush").startswith("NODB ")
+        assert app.ask("work").split() == app.queued == ["push0"]

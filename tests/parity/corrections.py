@@ -98,6 +98,9 @@ CORRECTED_ERRORS = (
 )
 """Starling's errors for requests that Redis 7.0 accepts, or refuses for a wrong reason."""
 
+NO_DATABASE = b"-NODB "
+"""After a refused SELECT, every version of Redis goes on in the old database."""
+
 
 def for_redis_7_4(commands: Sequence[Command]) -> Iterator[Command]:
     """Yields the commands without the requests that have another outcome in Redis 7.4."""

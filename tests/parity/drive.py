@@ -327,7 +327,7 @@ class TooSlow(Exception):
 
 
 class Corrected(Exception):
-    """Raised when Starling refuses a request that Redis 7.0 should have refused. The test case ends there."""
+    """Raised when Starling refuses a request that Redis should have refused. The test case ends there."""
 
 
 class Differs(Exception):
@@ -477,6 +477,8 @@ class Run:
                     self._has_split_errors, end = True, end + len(mine)
                     continue
                 frame, stop = parse_frame(theirs, end)
+                if mine.startswith(corrections.NO_DATABASE):
+                    raise Corrected
                 if self._is_redis_7_0 and mine.startswith(corrections.CORRECTED_ERRORS):
                     raise Corrected
                 if mine != theirs[end:stop] and not self._same(command, parse_reply(mine), frame):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from tests.parity import draws as st
-from tests.parity.corrections import CORRECTED_ERRORS, is_corrected_step, is_reordered_flush
+from tests.parity.corrections import CORRECTED_ERRORS, NO_DATABASE, is_corrected_step, is_reordered_flush
 from tests.parity.drive import LATER, SOON, Case, Coverage, Differs, TooSlow
 from tests.support.multi_client import Arg, ClientId, Step, compare_with_redis
 from tests.support.oracle import Oracle
@@ -98,7 +98,7 @@ class MultiClientFamily:
                 protocol=case.protocol,
                 before_step=clock.reached,
                 is_corrected=is_corrected_step if oracle.is_redis_7_0 else is_reordered_flush,
-                own_errors=CORRECTED_ERRORS if oracle.is_redis_7_0 else (),
+                own_errors=(NO_DATABASE, *CORRECTED_ERRORS) if oracle.is_redis_7_0 else (NO_DATABASE,),
             )
         except AssertionError as difference:
             raise Differs(str(difference)) from None

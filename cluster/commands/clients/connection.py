@@ -9,6 +9,7 @@ from starling.cluster.commands.clients.management import validate_printable
 from starling.cluster.commands.keys.generic import database, database_index, use_other_database
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
+from starling.cluster.server.selection import set_has_database
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -53,11 +54,16 @@ def echo(_ctx: Context, message: bytes) -> Reply:
 @command("SELECT", "index:integer", group="connection", since="1.0.0", flags="LOADING STALE FAST ALLOW_BUSY")
 def select(ctx: Context, index: bytes) -> Reply:
     """Switches the connection to another database."""
-    number = database_index(index)
-    if number != 0:
-        use_other_database(ctx, "SELECT")
-    database(ctx, number)
+    try:
+        number = database_index(index)
+        if number != 0:
+            use_other_database(ctx, "SELECT")
+        database(ctx, number)
+    except CommandError:
+        set_has_database(ctx.session, has_database=False)
+        raise
     ctx.select(number)
+    set_has_database(ctx.session, has_database=True)
     return OK
 
 
@@ -185,6 +191,7 @@ def reset(ctx: Context) -> Reply:
     server.maintenance.forget(session)
     server.tracking.stop(session)
     ctx.select(0)
+    set_has_database(session, has_database=True)
     _reset_session(session)
     server.authenticate_as_default(session)
     return Status(b"RESET")

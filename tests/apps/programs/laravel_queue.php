@@ -1,10 +1,12 @@
 <?php
 // Usage: laravel_queue.php HOST PORT QUEUE. Reads one action per line, and prints one line for each:
 //   push NAME, later NAME: "queued", or the message of the exception
+//   flush: flushes the cache, which is in database 1 by default
 //   work: the names of the jobs that have run until the queue was empty
 
 require 'Illuminate/autoload.php';
 
+use Illuminate\Cache\RedisStore;
 use Illuminate\Container\Container;
 use Illuminate\Queue\RedisQueue;
 use Illuminate\Redis\RedisManager;
@@ -22,7 +24,10 @@ class Record
 
 [, $host, $port, $name] = $argv;
 $app = new Container();
-$redis = new RedisManager($app, 'phpredis', ['default' => ['host' => $host, 'port' => $port, 'database' => 0]]);
+$redis = new RedisManager($app, 'phpredis', [
+    'default' => ['host' => $host, 'port' => $port, 'database' => 0],
+    'cache' => ['host' => $host, 'port' => $port, 'database' => 1],
+]);
 $queue = new RedisQueue($redis, $name);
 $queue->setContainer($app);
 
@@ -34,6 +39,9 @@ while ($line = fgets(STDIN)) {
                 $popped->fire();
             }
             echo implode(' ', Record::$names), "\n";
+        } elseif ($action === 'flush') {
+            (new RedisStore($redis, '', 'cache'))->flush();
+            echo "flushed\n";
         } else {
             $action === 'push' ? $queue->push('Record', $job) : $queue->later(0, 'Record', $job);
             echo "queued\n";

@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from starling.tools.lib.client.connection import Arg, Client, checked
+from starling.tools.lib.client.connection import Arg, Client, ServerError, checked
 
 
 def database_sizes(client: Client) -> dict[int, int]:
@@ -35,7 +35,11 @@ def in_database(
     if not database:
         return client.pipeline(requests, timeout_s=timeout_s)
     # Not pipelined: if SELECT failed, the requests would run in the wrong database.
-    client.call("SELECT", database)
+    try:
+        client.call("SELECT", database)
+    except ServerError:
+        client.pipeline([("SELECT", 0)])  # The connection would otherwise have no database.
+        raise
     with client.pinned():
         return client.pipeline([*requests, ("SELECT", 0)], timeout_s=timeout_s)[:-1]
 

@@ -54,7 +54,7 @@ class RoutedClient(RequestRouter):
         self._blocked_from_ms = 0
         """When the outstanding request counts as blocked, or 0 if it cannot block."""
         self._is_plain = True
-        """False in a mode such as MULTI, in which all requests pass through the engine."""
+        """False if all requests must pass through the engine, as in MULTI or after a refused SELECT."""
         self._waiting_since_ms = 0
         """Since when the client has waited for its next reply, or 0."""
         self._has_ended = False
@@ -133,7 +133,8 @@ class RoutedClient(RequestRouter):
     def after_engine(self) -> bool:
         session = self.session
         is_silent = session.skips_next or not session.replies_on
-        self._is_plain = session.queue is None and session.kind is Kind.NORMAL and not is_silent
+        is_normal = session.kind is Kind.NORMAL and session.origin.has_database
+        self._is_plain = session.queue is None and is_normal and not is_silent
         self._dispatcher.after_request()
         if session.waiting is FOR_SHARD:
             self._blocked_from_ms = self._world.now_ms() + _BLOCKED_AFTER_MS

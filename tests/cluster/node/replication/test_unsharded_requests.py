@@ -90,8 +90,8 @@ def test_a_client_blocks_on_several_slots_of_another_database(cluster, call, wak
 
 def test_databases_are_separate(call):
     call("SET", "k", "zero")
-    assert call("SELECT", "15") == b"OK"
     assert call("SELECT", "16") == b"ERR DB index is out of range"
+    assert call("SELECT", "15") == b"OK"
     call("MSET", "k", "fifteen", "{k}2", "")
     slot = str(key_slot(b"k"))
     assert call("CLUSTER", "COUNTKEYSINSLOT", slot) == 2

@@ -100,7 +100,6 @@ def test_listings_and_flushes_cover_all_shards(client):
         ("CLIENT TRACKING ON", b"cluster client"),
         ("SSUBSCRIBE c", b"Use SUBSCRIBE"),
         ("PSUBSCRIBE __keyspace@0__:*", b"own port"),
-        ("SELECT 1", b"Use database 0"),
         ("(route) multi", b"unknown command"),
         ("EVAL redis.call('SET','a',1) 0", b"declared keys"),
         ("EVAL redis.call('SET','b',1) 1 f", b"declared keys"),
@@ -230,3 +229,10 @@ def test_a_scan_cursor_survives_parsing_as_a_javascript_number():
         assert int(cursor) < 2**53
         found.update(batch)
     assert found == keys
+
+
+@pytest.mark.parametrize("lines", [["SELECT 1"], ["MULTI", "SELECT 1", "DEL job", "EXEC"]])
+def test_nothing_runs_in_database_0_after_a_refused_select(client, lines):
+    replies = ask(client, "SET job 1", *lines, "FLUSHDB", "SET job 2", "SELECT 0", "GET job")
+    assert [each[:5] for each in replies[-4:]] == [b"NODB ", b"NODB ", b"OK", b"1"]
+    assert b"Use database 0" in client.call("SELECT", 1)
