@@ -178,7 +178,9 @@ def test_users_apply_on_every_shard_and_outlast_their_password(cluster, client):
     assert ask(app, f"GET {key}", "AUTH app old", "ACL SETUSER app <old >new") == [None, b"OK", b"OK"]
     assert app.call("MGET", *cluster.shard_keys()) == [None] * 3
     assert app.call("MSET", key, 1, "other", 1).startswith(b"NOPERM")
-    assert b"can't run this command" in app.call("EVAL", "redis.call('DEL', KEYS[1])", 1, key)
+    assert b"no permissions to run the 'del' command" in app.call(
+        "EVAL", "redis.call('DEL', KEYS[1])", 1, key
+    )
     assert ask(client, "DBSIZE", "ACL DELUSER app") == [0, 1]
     cluster.until(lambda: app.is_closed, 1000)
 
