@@ -14,23 +14,23 @@ from tests.tools.dashboard.fake_play import FakePlay
 pytestmark = [pytest.mark.e2e, needs_browser]
 
 KILL = json.dumps({"name": "kill", "arguments": {"node": "7000"}})
-POST = """([url, body, token]) => fetch(url + "play", { method: "POST", body, headers: { "X-Token": token } })
+POST = """([url, body, token]) => fetch(url + "play?" + token, { method: "POST", body })
   .then(response => response.status)"""
 ATTEMPTS = """async ([url, body, token]) => {
   const outcome = promise => promise.then(response => response.status, () => "blocked");
   const loaded = frame => new Promise(resolve => { frame.onload = resolve; });
   const results = [
-    await outcome(fetch(url)),
-    await outcome(fetch(url + "slot?of=1")),
-    await outcome(fetch(url + "heat?by=keys", { mode: "no-cors" })),
-    await outcome(fetch(url + "play", { method: "POST", body, headers: { "X-Token": token } })),
-    await outcome(fetch(url + "play", { method: "POST", body, mode: "no-cors" })),
+    await outcome(fetch(url + "?" + token)),
+    await outcome(fetch(url + "slot?of=1&" + token)),
+    await outcome(fetch(url + "heat?by=keys&" + token, { mode: "no-cors" })),
+    await outcome(fetch(url + "play?" + token, { method: "POST", body })),
+    await outcome(fetch(url + "play?" + token, { method: "POST", body, mode: "no-cors" })),
   ];
   const [target, framed] = document.querySelectorAll("iframe");
-  document.forms[0].action = url + "play";
+  document.forms[0].action = url + "play?" + token;
   document.forms[0].submit();
   await loaded(target);
-  framed.src = url;
+  framed.src = url + "?" + token;
   await loaded(framed);
   return results;
 }"""
@@ -60,10 +60,11 @@ def test_a_page_of_another_origin_triggers_no_action():
         # A page of its own, because the browser logs each refusal as an error.
         foreign = page.context.browser.new_page()
         foreign.goto(f"http://{HOST}:{other.server_port}/")
+        url, token = dashboard.url.split("?")
         # Even a page that knew the token must be refused.
-        assert foreign.evaluate(ATTEMPTS, [dashboard.url, KILL, dashboard.token]) == ["blocked"] * 5
+        assert foreign.evaluate(ATTEMPTS, [url, KILL, token]) == ["blocked"] * 5
         assert not any(frame.locator("#ring").count() for frame in foreign.frames)
         assert (play.acts, queries, feed.readers) == ([], [], 0)
         page.goto(dashboard.url)
-        assert page.evaluate(POST, [dashboard.url, KILL, dashboard.token]) == 200
+        assert page.evaluate(POST, [url, KILL, token]) == 200
         assert play.acts == [("kill", {"node": "7000"})]

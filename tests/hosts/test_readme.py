@@ -34,11 +34,11 @@ def test_the_commands_run_as_written(network, tmp_path):
         return "bash", "-ec", "\n".join((*earlier, line))
 
     def has_dashboard():
+        if not (printed := re.search(r"http://127.0.0.1:8379(/\?token=\w+)", host.log)):
+            return False
+        request = rf"GET {printed[1]} HTTP/1.0\r\nHost: localhost:8379\r\n\r\n"
         return "200 OK" in host.run(
-            "bash",
-            "-c",
-            r"(exec 3<>/dev/tcp/127.0.0.1/8379; printf 'GET / HTTP/1.0\r\nHost: localhost:8379\r\n\r\n' >&3;"
-            "head -1 <&3) || true",
+            "bash", "-c", f"(exec 3<>/dev/tcp/127.0.0.1/8379; printf '{request}' >&3; head -1 <&3) || true"
         )
 
     def run(line):

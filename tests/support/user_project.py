@@ -57,9 +57,9 @@ def test_dashboard_play():
         try:
             url = urlsplit(next(line.split()[-1] for line in process.stdout if "http://" in line))
             page, stream = (HTTPConnection(url.netloc, timeout=60) for _ in range(2))
-            page.request("GET", "/")
+            page.request("GET", f"/?{url.query}")
             assert b"<html" in page.getresponse().read()
-            stream.request("GET", "/stream")
+            stream.request("GET", f"/stream?{url.query}")
             with stream.getresponse() as events:
                 scenes = next(line for line in events if b'"scenes"' in line)
             assert b"1-a-primary-dies" in scenes

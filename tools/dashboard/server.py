@@ -1,4 +1,4 @@
-"""The dashboard's HTTP server. It listens on localhost only, and rejects requests from other web sites.
+"""The dashboard's HTTP server. It listens on localhost only, and serves only those who know its token.
 
     GET  /          the page and its static files
     GET  /stream    server-sent events, one for each part of the page state that changes
@@ -6,9 +6,11 @@
     GET  /heat?by=  the keys, memory or load around the ring
     POST /play      runs an action: {"name": ..., "arguments": {...}}
 
-Another site that is open in the same browser can also send requests to this port. Three checks stop it. The
-`Host` header must be local, which defeats DNS rebinding. `Origin`, if present, must match it. Actions require
-a token that only our own page knows.
+Every user of the machine can reach this port, so all but the static files need `?token=`, which is in the URL
+that the command prints. A cookie would not do, because browsers send it to every port of the host.
+
+Another site that is open in the same browser can also send requests here. The `Host` header must be local,
+which defeats DNS rebinding, and `Origin`, if present, must match it.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ connects through an ssh tunnel sends the tunnel's port.
 """
 _REQUEST_BYTES_MAX = 65536
 _STALL_S = 10.0
+_NO_TOKEN = "Open the URL that `starling dashboard` has printed. Its token is new at each start."
 _POLICY = "default-src 'none'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'"
 _HEADERS = {
     "Cache-Control": "no-store",
@@ -77,7 +80,7 @@ class PageServer(ThreadingHTTPServer):
         self.inspect_slot = inspect_slot
         self.heat = heat
         self.play = play
-        self.token = secrets.token_urlsafe()
+        self.token = secrets.token_hex(16)
         self.files = _read_page()
         self.has_ended = threading.Event()
         try:
@@ -87,7 +90,7 @@ class PageServer(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        return f"http://{HOST}:{self.server_port}/"
+        return f"http://{HOST}:{self.server_port}/?token={self.token}"
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Ignores socket errors, which only mean that the browser closed the connection."""
@@ -104,49 +107,51 @@ class _Request(BaseHTTPRequestHandler):
     timeout = _STALL_S
 
     def do_GET(self) -> None:
-        path, query = urlsplit(self.path)[2:4]
-        if not self._is_ours():
+        path, query = self._target()
+        if not self._admit(path, query):
             return
         if path == "/stream":
             self._stream()
         elif path == "/slot":
-            self._query(self.server.inspect_slot, dict(parse_qsl(query)).get("of", ""))
+            self._query(self.server.inspect_slot, query.get("of", ""))
         elif path == "/heat":
-            self._query(self.server.heat, dict(parse_qsl(query)).get("by", ""))
+            self._query(self.server.heat, query.get("by", ""))
         elif path in self.server.files:
             kind = mimetypes.guess_type(path)[0] or "text/html"
-            body = self.server.files[path]
-            if path == "/" and self.server.play is not None:
-                body = body.replace(b'name="token" content=""', b'name="token" content="%b"' % self._token)
-            self._respond(HTTPStatus.OK, body, kind)
+            self._respond(HTTPStatus.OK, self.server.files[path], kind)
         else:
             self._refuse(HTTPStatus.NOT_FOUND, "Not found")
 
     def do_POST(self) -> None:
-        if not self._is_ours():
+        path, query = self._target()
+        if not self._admit(path, query):
             return
         play = self.server.play
-        if self.path != "/play" or play is None:
+        if path != "/play" or play is None:
             self._refuse(HTTPStatus.NOT_FOUND, "The dashboard is read-only; start it with --play")
-        elif not compare_digest(self.headers.get("X-Token", "").encode(), self._token):
-            self._refuse(HTTPStatus.FORBIDDEN, "The dashboard was restarted: reload the page")
         else:
             self._act(play)
 
-    @property
-    def _token(self) -> bytes:
-        return self.server.token.encode()
+    def _target(self) -> tuple[str, dict[str, str]]:
+        path, query = urlsplit(self.path)[2:4]
+        return path, dict(parse_qsl(query))
 
-    def _is_ours(self) -> bool:
+    def _admit(self, path: str, query: Mapping[str, str]) -> bool:
+        """Returns whether the request may be served, and otherwise refuses it."""
         host, origin = self.headers.get("Host", ""), self.headers.get("Origin")
         is_ours = urlsplit(f"//{host}").hostname in _HOSTS and origin in (None, f"http://{host}")
         # A browser sends no Origin with an image or a link, but it says which site asked. Only a link to the
         # page itself is accepted from elsewhere.
-        if self.headers.get("Sec-Fetch-Site") in ("same-site", "cross-site") and self.path != "/":
+        if self.headers.get("Sec-Fetch-Site") in ("same-site", "cross-site") and path != "/":
             is_ours = False
         if not is_ours:
             self._refuse(HTTPStatus.FORBIDDEN, "Open the dashboard at http://localhost or http://127.0.0.1")
-        return is_ours
+            return False
+        is_static = path != "/" and path in self.server.files
+        if is_static or compare_digest(query.get("token", "").encode(), self.server.token.encode()):
+            return True
+        self._refuse(HTTPStatus.FORBIDDEN, _NO_TOKEN)
+        return False
 
     def _stream(self) -> None:
         self._begin(HTTPStatus.OK, "text/event-stream")

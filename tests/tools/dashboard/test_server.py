@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import http.client
 import json
-import re
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
@@ -37,7 +36,12 @@ def server(play: FakePlay) -> Iterator[PageServer]:
         yield served
 
 
-def fetch(
+def fetch(server: PageServer, path: str, *request: str, **headers: str) -> tuple[int, str]:
+    """Sends a request with the token."""
+    return send(server, f"{path}{'&' if '?' in path else '?'}token={server.token}", *request, **headers)
+
+
+def send(
     server: PageServer, path: str, method: str = "GET", body: str | None = None, **headers: str
 ) -> tuple[int, str]:
     with closing(http.client.HTTPConnection(HOST, server.server_port, timeout=10)) as connection:
@@ -46,10 +50,19 @@ def fetch(
         return answer.status, answer.read().decode()
 
 
-def token(server: PageServer) -> str:
-    found = re.search(r'name="token" content="([^"]+)"', fetch(server, "/")[1])
-    assert found is not None
-    return found[1]
+@pytest.mark.parametrize("path", ["/?", "/slot?of=1&", "/heat?by=keys&", "/stream?"])
+@pytest.mark.parametrize("query", ["", "token=", "token=x", "token=%C3%A9%FF"])
+def test_nothing_is_shown_without_the_token(server: PageServer, path: str, query: str) -> None:
+    status, text = send(server, path + query)
+    assert (status, "Open the URL" in text, server.token in text) == (403, True, False)
+
+
+def test_the_url_has_the_token_and_the_static_files_do_not(server: PageServer) -> None:
+    assert server.url == f"http://{HOST}:{server.server_port}/?token={server.token}"
+    assert fetch(server, "/", Sec_Fetch_Site="cross-site")[0] == 200
+    for path in server.files.keys() - {"/"}:
+        status, text = send(server, path)
+        assert (status, server.token in text) == (200, False)
 
 
 def test_only_the_pages_files_are_served(server: PageServer) -> None:
@@ -81,7 +94,7 @@ def test_foreign_host_or_origin_is_rejected(server: PageServer, headers: dict[st
 
 def test_stream_sends_each_change(server: PageServer) -> None:
     connection = http.client.HTTPConnection(HOST, server.server_port, timeout=10)
-    connection.request("GET", "/stream")
+    connection.request("GET", f"/stream?token={server.token}")
     answer = connection.getresponse()
     for number in (1, 2):
         server.feed.publish({"cluster": {"number": number}})
@@ -93,10 +106,10 @@ def test_stream_sends_each_change(server: PageServer) -> None:
 
 def test_an_action_needs_the_token(server: PageServer, play: FakePlay) -> None:
     body = json.dumps({"name": "kill", "arguments": {"node": "127.0.0.1:7000"}})
-    assert fetch(server, "/play", "POST", body)[0] == 403
-    assert fetch(server, "/play", "POST", body, X_Token="x")[0] == 403
+    assert send(server, "/play", "POST", body)[0] == 403
+    assert send(server, "/play?token=x", "POST", body)[0] == 403
     assert not play.acts
-    assert fetch(server, "/play", "POST", body, X_Token=token(server)) == (200, "")
+    assert fetch(server, "/play", "POST", body) == (200, "")
     assert play.acts == [("kill", {"node": "127.0.0.1:7000"})]
 
 
@@ -113,7 +126,7 @@ def test_an_action_needs_the_token(server: PageServer, play: FakePlay) -> None:
 def test_unknown_or_malformed_action_is_rejected(
     server: PageServer, body: str, status: int, text: str | None
 ) -> None:
-    answer = fetch(server, "/play", "POST", body, X_Token=token(server))
+    answer = fetch(server, "/play", "POST", body)
     assert answer == (status, text or answer[1])
 
 
@@ -126,5 +139,4 @@ def test_a_port_in_use_is_named(server: PageServer) -> None:
 
 def test_dashboard_is_read_only_without_play() -> None:
     with serving(PageServer(0, Feed(), inspect_slot, heat)) as server:
-        assert 'name="token" content=""' in fetch(server, "/")[1]
-        assert fetch(server, "/play", "POST", "{}", X_Token=server.token)[0] == 404
+        assert fetch(server, "/play", "POST", "{}")[0] == 404

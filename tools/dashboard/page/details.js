@@ -4,7 +4,7 @@ import { colour } from "./colours.js";
 import { byId, bytes, count, html, short } from "./dom.js";
 import { indexFacts } from "./indexes.js";
 import { slotsIn } from "./layout.js";
-import { now, on, publish } from "./stream.js";
+import { now, on, publish, urlOf } from "./stream.js";
 
 const REFRESH_MS = 2000;
 const panel = byId("details");
@@ -96,9 +96,7 @@ function showSlot(found) {
 
 async function fetchSlot() {
   const requested = selection;
-  const response = await fetch(`slot?${new URLSearchParams({ of: requested.slot ?? requested.find })}`).catch(
-    () => null,
-  );
+  const response = await fetch(urlOf("slot", { of: requested.slot ?? requested.find })).catch(() => null);
   const text = await response?.text();
   if (requested !== selection || text === undefined) return;
   if (!response.ok) return panel.replaceChildren(closeButton(), html("p", {}, text));

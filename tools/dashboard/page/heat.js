@@ -3,7 +3,7 @@
 import { byId, bytes, count, html, put, short, svg } from "./dom.js";
 import { SLOTS } from "./layout.js";
 import { arcs, currentLayout, heatLayer } from "./ring.js";
-import { on, publish } from "./stream.js";
+import { on, publish, urlOf } from "./stream.js";
 
 const REFRESH_MS = 3000;
 const HOT_MEANS = 4;
@@ -66,7 +66,7 @@ function show() {
 
 async function refresh() {
   const requested = metric;
-  const response = document.hidden ? null : await fetch(`heat?by=${requested}`).catch(() => null);
+  const response = document.hidden ? null : await fetch(urlOf("heat", { by: requested })).catch(() => null);
   const found = response?.ok ? await response.json().catch(() => null) : null;
   if (requested !== metric) return;
   clearTimeout(timer);

@@ -19,7 +19,7 @@ let isConnected = true;
 
 /** Returns the tone and text of the header. */
 function summary() {
-  if (!isConnected) return ["bad", "No connection to the dashboard: is it still running?"];
+  if (!isConnected) return ["bad", "No connection to the dashboard: if it was restarted, open its new URL"];
   if (!cluster?.nodes.some(node => node.state)) return ["warn", "Waiting for the nodes to respond"];
   if (cluster.state === "silent") return ["bad", "No node answers"];
   if (cluster.is_standalone) {

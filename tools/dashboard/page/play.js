@@ -1,9 +1,8 @@
 // The panel that --play adds: guided scenes, manual faults, and the counters of the background writers.
 
 import { byId, html } from "./dom.js";
-import { now, on } from "./stream.js";
+import { now, on, urlOf } from "./stream.js";
 
-const token = document.querySelector("meta[name=token]").content;
 const panel = byId("play");
 const refusal = html("p", { class: "bad", role: "alert" });
 const guide = html("div", { class: "guide" });
@@ -27,9 +26,8 @@ let selected = null;
 async function act(button, name, values = {}) {
   refusal.textContent = "";
   button.disabled = true;
-  const response = await fetch("play", {
+  const response = await fetch(urlOf("play"), {
     method: "POST",
-    headers: { "X-Token": token },
     body: JSON.stringify({ name, arguments: values }),
   }).catch(() => null);
   if (!response?.ok) refusal.textContent = response ? await response.text() : "The dashboard does not respond";

@@ -1,5 +1,10 @@
 // A small publish/subscribe hub for the page's modules, fed by the server's event stream.
 
+const token = new URLSearchParams(location.search).get("token");
+
+/** Returns the URL for a request to the server, with the token that it requires. */
+export const urlOf = (path, query = {}) => `${path}?${new URLSearchParams({ ...query, token })}`;
+
 const listeners = new Map();
 const latest = new Map();
 
@@ -26,7 +31,7 @@ function connect() {
   source?.close();
   source = null;
   if (document.hidden) return;
-  source = new EventSource("stream");
+  source = new EventSource(urlOf("stream"));
   for (const name of PARTS) source.addEventListener(name, event => enqueue(name, event.data));
   source.onopen = () => publish("connected", true);
   source.onerror = () => publish("connected", false);

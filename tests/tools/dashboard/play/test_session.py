@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import SplitResult, urlsplit
 
 import psutil
 import pytest
@@ -25,8 +26,8 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 @contextmanager
-def playground(folder: Path) -> Iterator[tuple[int, list[int]]]:
-    """Runs `starling dashboard --play` and yields its HTTP port and the pids of its nodes.
+def playground(folder: Path) -> Iterator[tuple[SplitResult, list[int]]]:
+    """Runs `starling dashboard --play` and yields its URL and the pids of its nodes.
 
     Afterwards it sends SIGHUP, as a closing terminal would, and checks for a clean exit with empty stderr.
     """
@@ -38,8 +39,9 @@ def playground(folder: Path) -> Iterator[tuple[int, list[int]]]:
     ) as process:
         assert process.stdout is not None
         assert process.stderr is not None
-        assert any("http://127.0.0.1:" in line for line in process.stdout), process.stderr.read()
-        yield port, [int(file.read_text()) for file in folder.glob("starling-play-*/*/node.pid")]
+        url = next((line.split()[-1] for line in process.stdout if f"http://{HOST}:" in line), "")
+        assert url, process.stderr.read()
+        yield urlsplit(url), [int(file.read_text()) for file in folder.glob("starling-play-*/*/node.pid")]
         process.send_signal(signal.SIGHUP)
         assert process.wait(30) == 0
         assert process.stderr.read() == ""
@@ -53,10 +55,10 @@ def test_temporary_cluster_is_deleted_on_exit(tmp_path: Path) -> None:
 
 
 def test_stderr_stays_empty_when_all_nodes_die(tmp_path: Path) -> None:
-    with playground(tmp_path) as (port, pids), closing(HTTPConnection(HOST, port, timeout=60)) as page:
+    with playground(tmp_path) as (url, pids), closing(HTTPConnection(url.netloc, timeout=60)) as page:
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
-        page.request("GET", "/stream")
+        page.request("GET", f"/stream?{url.query}")
         with page.getresponse() as stream:
 
             def refusal() -> str:
