@@ -41,7 +41,19 @@ def main(argv: list[str] | None = None) -> int:
     return interruptible(lambda: _run_subcommand(args, owns_process=argv is None))
 
 
+def _hide_arguments(args: list[str]) -> None:
+    """Leaves only the subcommand in `ps`. Any other argument may hold a secret: a flag, a URL, a directive,
+    an ACL rule, or a command for `call`.
+    """
+    from starling.cluster.node.os.title import set_title
+    from starling.tools.lib.console.subcommand_table import SUBCOMMANDS
+
+    set_title(" ".join(["starling", *(name for name in args[:1] if name in SUBCOMMANDS)]))
+
+
 def _run_subcommand(args: list[str], *, owns_process: bool) -> int:
+    if owns_process:
+        _hide_arguments(args)  # Before the slow imports.
     # In another program's process, freezing would keep that program's garbage forever.
     with _long_lived_objects() if owns_process else nullcontext():
         from starling.tools.command_line.application import load, run

@@ -201,18 +201,20 @@ def main() -> int:
     from setproctitle import getthreadtitle, setproctitle, setthreadtitle
 
     # Imported before forking, so that all nodes share the loaded modules.
+    from starling.cluster.node.config.file import read_command_line
+    from starling.cluster.node.lifecycle.os_service import TITLE
     from starling.cluster.node.process import main as node_main
 
     gc.freeze()  # Otherwise garbage collection would write to the memory pages that the nodes share.
     args = serve()
     if not args:
         return 0
-    name = getthreadtitle()
-    setproctitle(" ".join(args))
-    setthreadtitle(name)  # Keep the process name, so that `killall python` still finds the node.
     # DEBUG RESTART re-executes the node with these arguments.
     sys.orig_argv = args
     sys.argv = [str(Path(__file__).parents[2] / "cli.py"), *args[args.index("node") :]]
+    name = getthreadtitle()
+    setproctitle(TITLE if read_command_line(sys.argv[2:]).has_secret() else " ".join(args))
+    setthreadtitle(name)  # Keep the process name, so that `killall python` still finds the node.
     return node_main(sys.argv[2:])
 
 
