@@ -256,7 +256,8 @@ class NodeEngineHost:
     def write_users(self, text: str) -> None:
         if self._node.server.sharing is not None:
             self._node.server.sharing.before_saving()
-        self._world.files.write_atomically(self._options.aclfile, text.encode(errors="surrogateescape"))
+        data = text.encode(errors="surrogateescape")
+        self._world.files.write_atomically(self._options.aclfile, data, private=False)
         if self._node.server.sharing is not None:
             self._node.server.sharing.after_saving(directives=False, users=True)
 

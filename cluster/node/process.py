@@ -24,7 +24,7 @@ from starling.cluster.node.core.keepalive import KeepAlive
 from starling.cluster.node.engine_host import ProcessInfo
 from starling.cluster.node.lifecycle.os_service import TITLE, OsService, can_set_title
 from starling.cluster.node.os.busy_timer import stop_busy_timer
-from starling.cluster.node.os.log_outputs import Syslog, follow_rotation
+from starling.cluster.node.os.log_outputs import Syslog, follow_rotation, open_log
 from starling.cluster.node.os.readiness import MULTIPLEXING_API
 from starling.cluster.node.os.supervisor import become_daemon, find_supervisor
 from starling.cluster.node.os.title import set_title
@@ -154,7 +154,7 @@ def _prepare_process(options: ServerOptions, log_path: str) -> str:
     Raises OSError if the log file cannot be opened, while stderr and the exit code can still report that.
     """
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    with Path(log_path).open("a") if log_path else nullcontext(sys.stdout) as output:
+    with open(log_path, "a", opener=open_log) if log_path else nullcontext(sys.stdout) as output:
         log = _open_log(options, partial(print, file=output, flush=True))
         supervisor = find_supervisor(options.supervised, log)
     if options.daemonize and supervisor == "no":

@@ -199,14 +199,16 @@ class AppendFile(Protocol):
 
 
 class Files(Protocol):
-    """File operations. Relative names are resolved against the node's working directory."""
+    """File operations. Relative names are resolved against the node's working directory. Only the owner can
+    use a file or directory that they create.
+    """
 
     def read(self, name: str) -> bytes | None:
         """Returns a file's contents, or None if it does not exist. Raises OSError."""
 
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = True) -> None:
         """Writes a temporary file, fsyncs it, renames it to `name` and fsyncs the directory. On OSError the
-        old file remains, unless only the last step failed. Only its owner can read a `private` file.
+        old file remains, unless only the last step failed. Without `private`, it keeps the old permissions.
         """
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
@@ -250,6 +252,12 @@ class Files(Protocol):
 
     def make_folder(self, name: str, *, durable: bool = True) -> None:
         """Creates a directory unless it exists. `durable` fsyncs its name. Raises OSError."""
+
+    def is_exposed(self, name: str) -> bool:
+        """Whether the group or other users have permissions on a file or directory. Raises OSError."""
+
+    def make_private(self, name: str) -> None:
+        """Removes those permissions, and updates changed_ns() even if there were none. Raises OSError."""
 
     def remove(self, name: str, *, frees_now: bool = False) -> None:
         """Removes a file if it exists. A power cut may bring it back. Without `frees_now`, a thread frees

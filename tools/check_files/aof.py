@@ -78,9 +78,9 @@ class Checker:
         self.report(fault)
         self._ask(f"write a new {path.name}, which lists {', '.join(each.name for each in manifest.files)}")
         kept = next(each for each in map(Path, cut_names(str(path))) if not each.exists())
-        mode = path.stat().st_mode & 0o777
-        write_file(kept, path.read_bytes(), mode)
-        write_file(path, manifest.encode(), mode)
+        write_file(kept, path.read_bytes())
+        # The node must be able to read the manifest after a repair by root.
+        write_file(path, manifest.encode(), owner=path.stat())
         self.report(f"The previous manifest is kept as {kept.name}")
         return manifest
 

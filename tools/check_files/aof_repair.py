@@ -61,7 +61,7 @@ class Draft:
             file.seek(self._kept_from)
             if replaced := file.read():
                 kept = next(each for each in map(Path, cut_names(str(self.path))) if not each.exists())
-                write_file(kept, replaced, self.path.stat().st_mode & 0o777)
+                write_file(kept, replaced)
             file.seek(self._kept_from)
             file.write(memoryview(self.data)[self._kept_from :])
             file.truncate()

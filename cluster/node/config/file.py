@@ -182,9 +182,8 @@ def rewrite(files: Files, path: str, options: ServerOptions, *, include_defaults
     try:
         old = files.read(path)
         text = decode_text(old or b"")
-        files.write_atomically(
-            path, rewritten(text, options, include_defaults=include_defaults).encode(errors="surrogateescape")
-        )
+        new = rewritten(text, options, include_defaults=include_defaults)
+        files.write_atomically(path, new.encode(errors="surrogateescape"), private=False)
     except OSError as error:
         return f"Rewriting config file: {error.strerror}"
     return None

@@ -42,7 +42,7 @@ class OsAppendFile:
         self._other: OsAppendFile | None = None
         self._attachments: list[Attachment] | None = None
         self._stored: Callable[[Exception | None, bool], None] | None = None
-        self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+        self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
         self._is_direct = calls.write is os.write and calls.is_main_thread()
         self._is_torn = False
         self._is_closed = False

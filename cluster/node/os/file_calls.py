@@ -26,7 +26,8 @@ class FileCalls(Protocol):
     that of a file for its data, and that of a directory for its names.
     """
 
-    def open(self, name: str, flags: int, mode: int = 0o666, /) -> int: ...
+    def open(self, name: str, flags: int, /) -> int:
+        """Only the owner can use a file that this creates, because it may hold data or passwords."""
 
     def close(self, descriptor: int, /) -> None: ...
 
@@ -53,7 +54,8 @@ class FileCalls(Protocol):
 
     def unlink(self, name: str, /) -> None: ...
 
-    def mkdir(self, name: str, /) -> None: ...
+    def mkdir(self, name: str, /) -> None:
+        """Only the owner can use the new directory."""
 
     def chdir(self, folder: str, /) -> str:
         """Returns the new absolute path."""
@@ -114,8 +116,8 @@ class OsFileCalls:
     def _path(self, name: str) -> str:
         return os.path.join(self._thread.folder, name) if name else name
 
-    def open(self, name: str, flags: int, mode: int = 0o666) -> int:
-        return open_file(self._path(name), flags, mode)
+    def open(self, name: str, flags: int) -> int:
+        return open_file(self._path(name), flags, 0o600)
 
     def close(self, descriptor: int) -> None:
         os.close(descriptor)
@@ -171,14 +173,14 @@ class OsFileCalls:
         os.unlink(self._path(name))
 
     def mkdir(self, name: str) -> None:
-        os.mkdir(self._path(name))
+        os.mkdir(self._path(name), 0o700)
 
     def chdir(self, folder: str) -> str:
         os.chdir(folder)
         return os.getcwd()
 
     def lock(self, name: str) -> bool:
-        descriptor = self.open(name, os.O_CREAT | os.O_RDWR, 0o644)
+        descriptor = self.open(name, os.O_CREAT | os.O_RDWR)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -16,6 +16,7 @@ from functools import partial
 from starling.cluster.node.os.file_calls import FileCalls, OsFileCalls
 
 _WRITE_OR_CREATE = os.O_WRONLY | os.O_CREAT
+_OTHERS = stat.S_IRWXG | stat.S_IRWXO
 _LARGE_FILE_BYTES = 1 << 20
 _PART_BYTES = 1 << 15
 
@@ -56,7 +57,7 @@ class OsFiles:
     def synced_bytes(self, name: str) -> int | None:
         return self.calls.synced_size(name)
 
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = True) -> None:
         if not name:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
         # Threads share the pid, but no two of them write the same file.
@@ -79,7 +80,7 @@ class OsFiles:
             return
         reserve = f"{name}.reserve"
         try:
-            self._rename_in(f"{name}.tmp", name, [data], private=False)
+            self._rename_in(f"{name}.tmp", name, [data], private=True)
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
@@ -90,7 +91,7 @@ class OsFiles:
         with contextlib.suppress(OSError):
             status = self._status(reserve)
             if status is None or status.st_size < len(data):
-                with self._created(reserve, 0o644) as descriptor:
+                with self._created(reserve) as descriptor:
                     self._write(descriptor, bytes(2 * len(data)))
 
     def sync(self, name: str) -> None:
@@ -121,6 +122,17 @@ class OsFiles:
         if durable:  # An earlier call may have failed, or been killed, before its fsync.
             self.sync_folder(folder_of(name))
 
+    def is_exposed(self, name: str) -> bool:
+        status = self._status(name)
+        # A link may lead to what all users need, such as /dev/null or /tmp.
+        if status is None or status.st_mode & stat.S_ISVTX:
+            return False
+        return stat.S_IFMT(status.st_mode) in (stat.S_IFREG, stat.S_IFDIR) and bool(status.st_mode & _OTHERS)
+
+    def make_private(self, name: str) -> None:
+        with self._opened(name, os.O_RDONLY) as descriptor:
+            self.calls.fchmod(descriptor, stat.S_IMODE(self.calls.stat(descriptor).st_mode) & ~_OTHERS)
+
     def remove(self, name: str, *, frees_now: bool = False) -> None:
         freeing = contextlib.nullcontext() if frees_now else self._freed_in_thread(name)
         with contextlib.suppress(FileNotFoundError), freeing:
@@ -140,11 +152,9 @@ class OsFiles:
 
     def _rename_in(self, temporary: str, name: str, parts: Iterable[bytes], *, private: bool) -> None:
         """Writes the file `temporary`, and renames it durably to `name`."""
-        # Keep the old file's permissions, because it may contain passwords. A mode that is set only later
-        # would not shut out a reader that has opened the file by then.
         old = None if private else self._status(name)
         try:
-            with self._created(temporary, 0o600 if private or old else 0o666) as descriptor:
+            with self._created(temporary) as descriptor:
                 if old:
                     self.calls.fchmod(descriptor, stat.S_IMODE(old.st_mode))
                 for part in parts:
@@ -162,7 +172,7 @@ class OsFiles:
         status = self._status(spare)
         if status and status.st_nlink > 1:
             self.calls.unlink(spare)  # It is hard-linked to a backup, which must not be overwritten.
-        with self._opened(spare, _WRITE_OR_CREATE, 0o644) as descriptor:
+        with self._opened(spare, _WRITE_OR_CREATE) as descriptor:
             self._write(descriptor, data)
             if status and status.st_size > len(data):
                 self.calls.ftruncate(descriptor, len(data))
@@ -194,18 +204,18 @@ class OsFiles:
             left = left[self.calls.write(descriptor, left) :]
 
     @contextlib.contextmanager
-    def _opened(self, name: str, flags: int, mode: int = 0o666) -> Iterator[int]:
-        descriptor = self.calls.open(name, flags, mode)
+    def _opened(self, name: str, flags: int) -> Iterator[int]:
+        descriptor = self.calls.open(name, flags)
         try:
             yield descriptor
         finally:
             self.calls.close(descriptor)
 
-    def _created(self, name: str, mode: int) -> contextlib.AbstractContextManager[int]:
+    def _created(self, name: str) -> contextlib.AbstractContextManager[int]:
         """Opens a new file. One that a crash has left may have other permissions, or a second name."""
         with contextlib.suppress(FileNotFoundError):
             self.calls.unlink(name)
-        return self._opened(name, _WRITE_OR_CREATE | os.O_EXCL, mode)
+        return self._opened(name, _WRITE_OR_CREATE | os.O_EXCL)
 
     @contextlib.contextmanager
     def _freed_in_thread(self, name: str) -> Iterator[None]:

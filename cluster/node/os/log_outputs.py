@@ -17,6 +17,13 @@ _SYSLOG_WAIT_S = 0.1
 _MACOS_SYSLOG = "/var/run/syslog"
 
 
+def open_log(path: str, flags: int) -> int:
+    """An `opener` for the log. Errors may quote keys and values, so only the owner and the group, as for a
+    log shipper, can read a new file.
+    """
+    return open_file(path, flags, 0o640)
+
+
 def follow_rotation(path: str, descriptor: int) -> None:
     """Reopens a log file under the same descriptor if it was renamed or deleted.
 
@@ -27,7 +34,7 @@ def follow_rotation(path: str, descriptor: int) -> None:
         with contextlib.suppress(FileNotFoundError):
             if os.path.samestat(Path(path).stat(), os.fstat(descriptor)):
                 return
-        reopened = open_file(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+        reopened = open_log(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
         os.dup2(reopened, descriptor, inheritable=False)
         os.close(reopened)
 

@@ -17,7 +17,6 @@ import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
-from pathlib import Path
 from typing import Any, NoReturn, TextIO
 from weakref import WeakSet
 
@@ -29,6 +28,7 @@ from starling.cluster.node.os.event_loop import EventLoop
 from starling.cluster.node.os.file_calls import OsFileCalls
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
+from starling.cluster.node.os.log_outputs import open_log
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.poller import SocketLink
@@ -198,7 +198,7 @@ class OsWorld:
 
     def log_to(self, path: str) -> None:
         """Appends future log lines to a file, or to stdout if `path` is "". Raises OSError."""
-        self.log_file = Path(path).open("a", buffering=1) if path else sys.stdout  # noqa: SIM115
+        self.log_file = open(path, "a", 1, opener=open_log) if path else sys.stdout  # noqa: SIM115
 
     def allow_descriptors(self, count: int) -> int:
         # Data clients, relayed clients and those of sentinel-port may each reach maxclients.

@@ -15,6 +15,7 @@ from starling.cluster.node.persistence.claims import FileClaims
 from starling.cluster.node.persistence.file_choice import Choice, DataFiles
 from starling.cluster.node.persistence.file_question import which_file
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
+from starling.cluster.node.persistence.permissions import make_data_private
 from starling.cluster.node.persistence.rdb import DISCARDED, PART_BYTES, RdbPersistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
@@ -96,6 +97,7 @@ class DataSet:
         def ended(error: LoadError | None) -> None:
             self.is_loaded = error is None
             if error is None:
+                make_data_private(self._folder, self.server.options, self.log)
                 self.claims.loaded()
             done(error)
 

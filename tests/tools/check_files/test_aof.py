@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -123,3 +124,16 @@ def test_a_timestamp_counts_although_the_child_began_the_base_file_later(folder:
     (folder / "a.2.incr.aof").write_bytes(b"#TS:100\r\n#TS:200\r\n" + GET)
     check(folder, until_s=100)
     assert (folder / "a.2.incr.aof").read_bytes() == b"#TS:100\r\n"
+
+
+def test_a_repair_writes_private_files_and_keeps_the_manifests_owner(tmp_path: Path) -> None:
+    manifest = tmp_path / "a.manifest"
+    manifest.write_bytes(b"file a seq 1 type z\n")
+    (tmp_path / "a.1.base.aof").write_bytes(b"*1\r\n$4\r\nPING\r\n")
+    (tmp_path / "a.1.incr.aof").write_bytes(b"*1\r\n$4\r\nPI")
+    owner = os.geteuid() or 999
+    os.chown(manifest, owner, -1)
+    assert check(tmp_path, fix=True)[-1] == "All AOF files and manifest are valid"
+    assert manifest.stat().st_uid == owner
+    written = ("a.manifest", "a.manifest.cut", "a.1.incr.aof.cut")
+    assert {(tmp_path / name).stat().st_mode & 0o777 for name in written} == {0o600}

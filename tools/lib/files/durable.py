@@ -13,12 +13,17 @@ from pathlib import Path
 from starling.cluster.node.os.system import sync_file
 
 
-def write_file(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """Creates or replaces a file. By default only its owner can read it, because it may hold a password."""
+def write_file(path: Path, data: bytes, mode: int = 0o600, *, owner: os.stat_result | None = None) -> None:
+    """Creates or replaces a file. By default only its owner can read it, because it may hold a password.
+
+    Root gives it to the user and group of `owner`.
+    """
     new = path.with_name(f"{path.name}.new")
     new.unlink(missing_ok=True)
     try:
         with os.fdopen(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+            if owner is not None and os.geteuid() == 0:
+                os.fchown(file.fileno(), owner.st_uid, owner.st_gid)
             file.write(data)
             file.flush()
             sync_file(file.fileno())

@@ -55,7 +55,7 @@ class SimFileCalls:
                 )
         self._disk.count_change()
 
-    def open(self, name: str, flags: int, _mode: int = 0o666, /) -> int:
+    def open(self, name: str, flags: int, /) -> int:
         if flags & os.O_WRONLY:
             self._scheduler.use_disk("change")
         if flags & os.O_CREAT and self._tree.find(name) is None:
@@ -120,7 +120,7 @@ class SimFileCalls:
         mode, size = (stat.S_IFREG, len(inode.data)) if isinstance(inode, File) else (stat.S_IFDIR, 0)
         links = sum(each is inode for _, each in self._tree.root.walk())
         times = {"st_ctime_ns": inode.changed_ns if isinstance(inode, File) else 0}
-        return os.stat_result((mode | 0o644, 0, 0, links, 0, 0, size, 0, 0, 0), times)
+        return os.stat_result((mode | 0o600, 0, 0, links, 0, 0, size, 0, 0, 0), times)
 
     def rename(self, old: str, new: str) -> None:
         self._scheduler.use_disk("change")

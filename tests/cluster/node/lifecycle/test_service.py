@@ -192,7 +192,53 @@ def test_a_daemon_follows_its_rotated_log_and_respects_the_umask(run: Run, tmp_p
     assert "SIGTERM" not in rotated
     assert not (tmp_path / "node.pid").exists()
     modes = {(path.is_dir(), stat.S_IMODE(path.stat().st_mode)) for path in tmp_path.rglob("*")}
-    assert modes == {(True, 0o750), (False, 0o640)}
+    assert modes == {(True, 0o700), (False, 0o600), (False, 0o640)}
+    assert stat.S_IMODE((tmp_path / "server.log").stat().st_mode) == 0o640
+
+
+def exposed(folder: Path) -> set[str]:
+    """Returns the names in `folder` on which the group or other users have permissions."""
+    return {path.name for path in folder.iterdir() if path.stat().st_mode & 0o077}
+
+
+def test_only_the_owner_can_read_new_data_files(run: Run, tmp_path: Path) -> None:
+    process, client = run("--appendonly", "yes", "--save", "900 1", umask=0)
+    until_logged(tmp_path)
+    client.set("a", "1")
+    client.bgrewriteaof()
+    until("the rewrite", lambda: list(tmp_path.glob("appendonlydir/*.2.base.rdb")))
+    process.terminate()
+    assert process.wait(60) == 0
+    assert (tmp_path / "dump.rdb").exists()
+    assert (exposed(tmp_path), exposed(tmp_path / "appendonlydir")) == ({"server.log"}, set())
+    assert stat.S_IMODE((tmp_path / "server.log").stat().st_mode) == 0o640
+
+
+@pytest.mark.parametrize("then", ["yes", "no"])
+def test_existing_data_files_are_closed_and_keep_their_order(run: Run, tmp_path: Path, then: str) -> None:
+    def started(appendonly: str) -> tuple[subprocess.Popen[bytes], redis.Redis]:
+        (tmp_path / "server.log").unlink(missing_ok=True)
+        process, client = run("--appendonly", appendonly, "--appendfsync", "always", "--save", "900 1")
+        until_logged(tmp_path)
+        return process, client
+
+    process, client = started("yes")
+    client.set("a", "saved")
+    client.save()
+    for name in ("dump.rdb.kept-1", "temp-1.rdb", "notes.txt"):
+        (tmp_path / name).touch()
+    (tmp_path / "removed-1").mkdir()
+    for path in (tmp_path, *tmp_path.iterdir()):
+        path.chmod(0o755 if path.is_dir() else 0o644)
+    client.set("a", "appended")
+    for appendonly in ("yes", then):
+        process.kill()
+        process.wait()
+        process, client = started(appendonly)
+        assert client.get("a") == "appended"
+        assert exposed(tmp_path) - {"appendonlydir.owner"} <= {"notes.txt", "server.log"}
+    assert stat.S_IMODE(tmp_path.stat().st_mode) == 0o755
+    assert "notes.txt" in exposed(tmp_path)
 
 
 def test_a_daemon_reports_an_unusable_log_file_in_its_exit_code(start: Start) -> None:

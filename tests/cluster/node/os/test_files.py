@@ -90,11 +90,12 @@ def test_files_in_a_subdirectory_can_be_read_in_parts_truncated_and_renamed(tmp_
         next(files.read_parts(one, 2))
 
 
-def test_an_atomic_write_keeps_the_permissions(tmp_path: Path) -> None:
+def test_an_atomic_write_of_a_config_file_keeps_the_permissions(tmp_path: Path) -> None:
     path = tmp_path / "redis.conf"
-    path.touch(mode=0o600)
-    OsFiles().write_atomically(str(path), b"requirepass secret\n")
-    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    path.touch()
+    path.chmod(0o640)
+    OsFiles().write_atomically(str(path), b"requirepass secret\n", private=False)
+    assert stat.S_IMODE(path.stat().st_mode) == 0o640
 
 
 @pytest.fixture
@@ -131,8 +132,13 @@ def test_a_large_file_is_freed_on_a_thread(tmp_path: Path, monkeypatch, is_repla
     close()
 
 
-def test_only_the_owner_can_read_a_private_file(tmp_path: Path) -> None:
+def test_a_device_or_a_directory_for_all_users_is_not_exposed_data(tmp_path: Path) -> None:
+    tmp_path.chmod(0o1777)
+    assert not any(map(OsFiles().is_exposed, (os.devnull, str(tmp_path), str(tmp_path / "missing"))))
+
+
+def test_only_the_owner_can_read_any_other_file(tmp_path: Path) -> None:
     (tmp_path / "old").touch(mode=0o644)
     for path in (tmp_path / "old", tmp_path / "new"):
-        OsFiles().write_atomically(str(path), b"secret", private=True)
+        OsFiles().write_atomically(str(path), b"secret")
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
