@@ -156,7 +156,7 @@ class RelayPort(StandalonePort):
             for client in list(islice(self._unoffered, probes if self._failure else None)):
                 del self._unoffered[client]
                 if client.by_tls and not end.route.by_tls:
-                    client.refuse(b"-DENIED A TLS client cannot be relayed, because tls-cluster is off\r\n")
+                    client.refuse(b"-NOROUTE A TLS client cannot be relayed, because tls-cluster is off\r\n")
                 else:
                     client.offer(end.tunnel)
 

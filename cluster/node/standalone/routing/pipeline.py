@@ -368,8 +368,8 @@ class Pipeline:
             reason = b"The slot is open for a key-by-key move"
         self._tunnels.timeouts += 1
         error = b"MASTERDOWN No primary took the request within standalone-wait-ms: " + reason
-        if is_lasting:  # phpredis would not raise ERR, so its caller would take the write for stored.
-            error = b"DENIED " + reason if code == b"ERR" else request.obstacle
+        if is_lasting:  # phpredis would not raise ERR, and Lettuce never reconnects after DENIED.
+            error = b"NOROUTE " + reason if code == b"ERR" else request.obstacle
         self._fail(request, error)
         return True
 

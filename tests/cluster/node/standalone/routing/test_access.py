@@ -112,4 +112,4 @@ def test_a_write_that_needs_an_operator_gets_a_code_that_phpredis_raises():
     entry = cluster.shards[0]
     entry.world.listen(entry.host, 6380, lambda: entry.node.cluster.standalone.accept(by_tls=True))
     reply = Client(cluster, entry, 6380).call("SET", cluster.shard_keys()[1], 1)
-    assert reply == b"DENIED A TLS client cannot be routed, because tls-cluster is off"
+    assert reply == b"NOROUTE A TLS client cannot be routed, because tls-cluster is off"
