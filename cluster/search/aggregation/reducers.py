@@ -50,9 +50,11 @@ class Reducer(Generic[_S]):
         """Takes the arguments after the property."""
 
     def add(self, state: _S | None, row: Row, /) -> _S | None:
-        """Returns the next state. Most reducers skip whatever is not a number."""
+        """Returns the next state. Most reducers skip whatever is not a number. That includes NaN, which an
+        earlier GROUPBY gives for a group without numbers.
+        """
         number = to_number(row.get(self.names[0]))
-        return state if number is None else self._add_number(state, float(number))
+        return state if number is None or number != number else self._add_number(state, float(number))
 
     def _add_number(self, state: _S | None, number: float) -> _S:
         raise NotImplementedError

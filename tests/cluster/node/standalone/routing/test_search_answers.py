@@ -134,3 +134,10 @@ def test_a_cursor_never_ends_with_a_full_page(call, stage, count, sizes):
         replies.append(call(f"FT.CURSOR READ h {replies[-1][1]}"))
     assert [len(page) - 1 for page, _ in replies] == sizes
     assert call(f"FT.CURSOR READ h {replies[0][1]}") == b"Cursor not found"
+
+
+@pytest.mark.parametrize("function", ["MIN", "MAX", "SUM", "AVG"])
+def test_a_second_reduction_skips_groups_without_a_number(call, function):
+    first = "GROUPBY 1 @kind REDUCE MAX 1 @rare AS most"
+    reply = call(f"FT.AGGREGATE h * {first} GROUPBY 0 REDUCE {function} 1 @most AS result")
+    assert reply[1:] == [[b"result", b"10"]]
