@@ -123,7 +123,7 @@ class Components:
         )
         self.config_epoch = ConfigEpoch(env, outbox, members, epochs, self.announcer)
         self.slots = Slots(
-            env, outbox, members, slot_map, epochs, management, local_copy, slot_states, self.announcer,
+            env, outbox, members, slot_map, epochs, management, slot_states, self.announcer,
             self.config_epoch, self.roles,
         )  # fmt: skip
         self.membership = Membership(

@@ -69,6 +69,10 @@ class Roles:
         self._outbox.trace("warning", text)
         self.replicate(successor, same_data=same_data)
 
+    def was_in_sync(self, replica: Peer) -> bool:
+        """Whether this primary has last waited for the acks of that replica."""
+        return bool(self._env.settings.write_acks) and replica.node_id in self._local_copy.last_in_sync
+
     def set_loading(self, is_loading: bool) -> None:
         """Announces whether this replica lacks usable data, so that clients are not sent here to read."""
         me = self._me

@@ -63,7 +63,6 @@ class Slots:
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _management: parts.Management
-    _local_copy: parts.LocalCopy
     _states: TemporaryStates
     _announcer: Announcer
     _config_epoch: ConfigEpoch
@@ -173,9 +172,8 @@ class Slots:
         not know of them, so we announce them until it has taken them.
         """
         me = self._me
-        is_in_sync = bool(self._settings.write_acks) and peer.node_id in self._local_copy.last_in_sync
         is_promoted = previous.primary_id == me.node_id and bool(peer.claims & me.owned)
-        return is_promoted and is_in_sync and self._members.supersedes(peer, me)
+        return is_promoted and self._roles.was_in_sync(peer) and self._members.supersedes(peer, me)
 
     def _left_to_us(self, peer: Peer, fact: ClaimFact) -> int:
         """Returns the slots that our former primary still owned when it became our replica."""
