@@ -52,11 +52,12 @@ class Witness:
 
     def notify_moved(self, peer: Peer, old: MemberFact) -> None:
         """Notifies a member's old address that the id has moved. A process that still runs there gets no
-        other message, and would go on serving.
+        other message, and would go on serving. It is sent over TCP, because datagram keys are filed by node
+        id, and may now be those of the other process.
         """
         if is_elsewhere(old, peer):
             status = self._status(peer.node_id, 0, Finding.MOVED)
-            self._outbox.send(Address(old.host, old.bus_port), status, reliable=self._outbox.came_by_link)
+            self._outbox.send(Address(old.host, old.bus_port), status, reliable=True)
 
     def _status(self, node_id: str, run: int, finding: Finding) -> IdStatus:
         status = IdStatus(*self._outbox.header(), run, node_id, finding)

@@ -224,9 +224,9 @@ def test_a_waiting_copy_lets_the_node_restart_and_joins_once_it_is_gone():
 
 @pytest.mark.ci_cases(3)
 @all_kinds
-@pytest.mark.parametrize("fault", ["hang", "partition"])
-def test_a_node_whose_id_was_taken_stays_out_until_the_copy_is_gone(kind, acks, fault):
-    shard = start(kind, acks, cluster_node_timeout="3000")
+@pytest.mark.parametrize(("fault", "secret"), [("hang", ""), ("partition", ""), ("partition", "s" * 32)])
+def test_a_node_whose_id_was_taken_stays_out_until_the_copy_is_gone(kind, acks, fault, secret):
+    shard = start(kind, acks, cluster_node_timeout="3000", **{"cluster_secret": secret} if secret else {})
     original = shard.primary
     copy = start_copy(shard, original, original.copy_directory(), "own announce-ip")
     original.world.pause() if fault == "hang" else shard.isolate(original)
