@@ -17,13 +17,17 @@ from starling.tools.sim.history.kinds import VARIATIONS
 from starling.tools.sim.nodes.process import SimProcess
 
 _PORT = 6379
-DIRECTIVES = {"standalone_port": str(_PORT), "standalone_wait_ms": "2500"}
+DIRECTIVES = {
+    "standalone_port": str(_PORT),
+    "standalone_wait_ms": "2500",
+    "standalone_split_transactions": "yes",  # for MSET across slots
+}
 _REPLY_S = 4.0
 _IMPATIENT_S = 1.0
 _POLL_S = 0.05
 _HALF_CLOSED_SHARE = 0.15
 _OUTAGE_ERROR = re.compile(
-    r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|ERR .* lost) "
+    r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY|UNCERTAIN|ABORTED) "
     r"|ERR Script attempted .* while the cluster is down "
 )
 _INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}
