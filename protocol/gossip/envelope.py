@@ -1,7 +1,7 @@
 """How frames (encoded cluster bus messages) travel over UDP and TCP, with or without encryption.
 
-Numbers are big-endian. Without cluster-secret, a UDP datagram is a bare frame. A TCP link carries frames in
-one direction only:
+Numbers are big-endian. On the open bus of release 1.4, a UDP datagram is a bare frame. A TCP link carries
+frames in one direction only:
 
     bytes
     8      "STARLNG1"
@@ -26,7 +26,27 @@ Both nonces enter the proofs and the keys. A nonce names the node that sent it:
     12     the node's identity, a hash of its node id
     16     random bytes
 
-The initiator then sends records, encrypted and authenticated with a per-link key and implicitly numbered:
+Without a secret, the nodes use their own keys (cluster/node/bus/key_exchange.py). The initiator sends
+
+    8      "STARLNG3"
+    2      the initiator's bus port
+    32     its nonce
+    32     its permanent public key
+    32     its public key for this handshake
+    1      1 if it knows other members, else 0
+
+A peer with an open bus closes the connection. Any other replies with its own nonce and two keys. The
+initiator then sends
+
+    1      the number of passwords
+    16     a proof of each
+    16     authentication tag
+
+The peer replies with one of REFUSALS, or with ADMITTED and its own proofs in the same form. If the initiator
+refuses the peer, it sends one of REFUSALS too.
+
+After either handshake, the initiator sends records, encrypted and authenticated with a per-link key and
+implicitly numbered:
 
     4      length of what follows
     1      0, or DATAGRAM_FALLBACK: the frame is sent over TCP because there is no datagram key
@@ -67,6 +87,18 @@ TAG_BYTES: Final = 16
 HELLO_BYTES: Final = PREFACE_BYTES + NONCE_BYTES + TAG_BYTES
 RESPONSE_BYTES: Final = NONCE_BYTES + TAG_BYTES
 DATAGRAM_FALLBACK: Final = 1
+
+KEYED_LINK: Final = b"STARLNG3"
+NODE_KEY_BYTES: Final = 32
+KEYED_HELLO_BYTES: Final = PREFACE_BYTES + NONCE_BYTES + 2 * NODE_KEY_BYTES + 1
+PASSWORDS_MAX: Final = 64
+ADMITTED: Final = b"STARLNGA"
+NEEDS_PASSWORD: Final = b"STARLNGP"
+NOT_LOCAL: Final = b"STARLNGL"
+"""The node is in protected mode."""
+NOT_YET: Final = b"STARLNGW"
+"""The node cannot tell yet which passwords are valid."""
+REFUSALS: Final = (NEEDS_PASSWORD, NOT_LOCAL, NOT_YET)
 
 ENCRYPTED_DATAGRAM: Final = b"SE"
 UNKNOWN_KEY: Final = b"SF"
