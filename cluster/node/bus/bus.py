@@ -8,9 +8,10 @@ With `cluster-secret`, all frames are encrypted and authenticated, and only node
 accepted. Two nodes agree on their datagram keys during the handshake of a link in either direction. If there
 is no key yet, the frame is sent over the link that negotiates one; the receiver treats it as a datagram and
 responds with a datagram. With `tls-cluster`, links use mutual TLS and no secret is needed; datagram keys are
-negotiated in the same way.
+negotiated in the same way. With neither, the nodes authenticate with their own keys, and `Admission` decides
+whom to accept. Plaintext remains only for clusters that may have members of release 1.4.
 
-That handshake also names both nodes, and a message for a member is encrypted for that member alone. Otherwise
+The handshake also names both nodes, and a message for a member is encrypted for that member alone. Otherwise
 whoever controls the network could redirect a vote, or any other answer, to a node for which it was not meant.
 
 Delivery is never guaranteed: gossip repeats any frame that a full queue or a broken link drops. Anyone can
@@ -19,10 +20,11 @@ send data to an open port, so input that does not parse is counted, logged at mo
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import TYPE_CHECKING
 
 from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.bus.links import BusStats, IncomingLink, OutgoingLink
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import DatagramPort, Endpoint, Link, Listener, World
@@ -84,6 +86,9 @@ MISMATCH_LOG_PERIOD_MS = 300_000
 most MISMATCHES_MAX peers.
 """
 
+PLAINTEXT_TRIAL_MS = 10_000
+"""For how long an empty node tries plaintext with an address that has ignored its key exchange."""
+
 _FOR_ANY_NODE = (Probe, Rumors)
 """The messages that may go to whichever node has a member's address now. They mean the same to every node,
 and let a wiped or moved node find the sender.
@@ -111,6 +116,9 @@ class Bus:
         """The `cluster-secret` values and the encryption keys for UDP datagrams, or None if the bus is not
         encrypted.
         """
+        self.admission: Admission | None = None
+        """Without it, a bus that has no secret is open."""
+        self._plaintext_until_ms: dict[tuple[str, int], int] = {}
         self.on_refused = on_refused
         """Called when nothing listens at the address to which a link was opened."""
         self._accept_relay = accept_relay
@@ -164,12 +172,16 @@ class Bus:
                 self.keyring.identity = identity_of(node_id)
                 self.reauthenticate()
 
+    def set_admission(self, admission: Admission) -> None:
+        """Takes effect with the next set_secrets()."""
+        self.admission = admission
+
     def set_sendbuf_limit(self, limit_bytes: int) -> None:
         self.sendbuf_limit = limit_bytes
 
     def set_secrets(self, secret_texts: tuple[str, ...], *, by_tls: bool) -> None:
         """Sets the cluster secrets. The first is used for sending, and peers may use any of them. With no
-        secrets, only peers without a secret are accepted. With `by_tls`, peers must connect over TLS and
+        secrets, `admission` decides. With `by_tls`, peers must connect over TLS and
         present a certificate. Raises OSError.
 
         Outgoing links that use another secret than the first are flushed and closed, so that nothing is sent
@@ -185,7 +197,15 @@ class Bus:
         secrets = tuple(text.encode(errors="surrogateescape") for text in secret_texts)
         if by_tls and not secrets:
             secrets = (b"",)
-        if not secrets:
+        uses_keys = not secrets and self.admission is not None and self.admission.is_closed
+        if uses_keys and self._uses_keys:
+            return
+        if uses_keys or self._uses_keys:
+            self.keyring = None
+            self._plaintext_until_ms.clear()
+            for each in self._links():
+                each.close()
+        if not (secrets or uses_keys):
             self.keyring = None
         elif self.keyring is None:
             from starling.cluster.node.bus.keyring import KeyRing
@@ -200,6 +220,41 @@ class Bus:
         for incoming in [link for link in self._incoming if link.secret not in accepted]:
             incoming.abort()
         self._mismatched.clear()
+
+    @property
+    def _uses_keys(self) -> bool:
+        return self.keyring is not None and not self.keyring.secrets
+
+    def revoke(self, credentials: Container[bytes]) -> None:
+        """Makes the peers with these credentials repeat their key exchange."""
+        if self.keyring is not None:
+            self.keyring.keep_keys(lambda each: each not in credentials)
+        for link in self._links():
+            if link.secret is not None and link.secret in credentials:
+                link.abort()
+
+    def keyring_for(self, to: Address) -> KeyRing | None:
+        return None if to[:2] in self._plaintext_until_ms and self._is_empty() else self.keyring
+
+    def takes_plaintext(self, host: str) -> bool:
+        if self.keyring is None:
+            return True
+        return any(host == each for each, _ in self._plaintext_until_ms) and self._is_empty()
+
+    def _is_empty(self) -> bool:
+        return self.admission is not None and self.admission.is_empty
+
+    def ignored_handshake(self, to: Address) -> None:
+        """Lets a new node join a cluster of 1.4, as one without a disk must during an upgrade. An empty
+        node opens links only to its seeds and for CLUSTER MEET, so no peer can bring this about.
+        """
+        if self._is_empty():
+            self._plaintext_until_ms[to[:2]] = self.now_ms() + PLAINTEXT_TRIAL_MS
+
+    def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
+        self.stats.unauthenticated += is_ours
+        if self.admission is not None:
+            self.admission.refused(peer, verdict, is_ours=is_ours)
 
     def reauthenticate(self) -> None:
         """Closes all bus connections and discards the UDP encryption keys, so that every peer must present
@@ -259,7 +314,8 @@ class Bus:
         """Sends a message or drops it, but never raises. `receiver` is the intended member's id, if any."""
         frame = encode(message)
         self.stats.kind_bytes_sent[message.kind] += len(frame)
-        expected = identity_of(receiver) if self.keyring is not None else b""
+        keyring = self.keyring_for(to)
+        expected = identity_of(receiver) if keyring is not None else b""
         only = b"" if not expected or isinstance(message, _FOR_ANY_NODE) else expected
         datagrams = None
         if len(frame) <= DATAGRAM_BYTES_MAX and not reliable:
@@ -267,9 +323,7 @@ class Bus:
         if datagrams is None:
             self._link_to(to, only).send(frame, 0, only)
             return
-        data = (
-            frame if self.keyring is None else self.keyring.encrypt(to[:2], frame, expected, only=bool(only))
-        )
+        data = frame if keyring is None else keyring.encrypt(to[:2], frame, expected, only=bool(only))
         if data is None:
             self._send_for_key(to, frame, only)
         else:
@@ -312,6 +366,10 @@ class Bus:
                 link.close()
             elif not link.is_ready and now_ms - link.opened_ms > HANDSHAKE_TIMEOUT_MS:
                 link.abort()
+        for peer, until_ms in list(self._plaintext_until_ms.items()):
+            if now_ms >= until_ms:
+                del self._plaintext_until_ms[peer]
+                self.close_links(*peer, to=True, from_=True)
         self._notices = 0
         if now_ms - self._mismatched_since_ms > MISMATCH_LOG_PERIOD_MS:
             self._mismatched_since_ms = now_ms
@@ -365,7 +423,8 @@ class Bus:
     def _datagram(self, data: bytes, host: str, port: int) -> None:
         self.stats.datagrams_received += 1
         self.stats.bytes_received += len(data)
-        frame = data if self.keyring is None else self._decrypt(self.keyring, data, host, port)
+        keyring = None if data.startswith(MAGIC) and self.takes_plaintext(host) else self.keyring
+        frame = data if keyring is None else self._decrypt(keyring, data, host, port)
         if frame is None:
             return
         source = Address(host, port)
@@ -377,7 +436,7 @@ class Bus:
             else:
                 self.malformed(source, error)
         else:
-            self.received(source, message, len(frame))
+            self.received(source, message, len(frame), is_plain=keyring is None)
 
     def _decrypt(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
         """Decrypts a received UDP datagram and returns the encoded message in it. Returns None if it fails
@@ -416,12 +475,16 @@ class Bus:
         if datagrams is not None:
             self._send_datagram(datagrams, UNKNOWN_KEY + data[len(ENCRYPTED_DATAGRAM) : KEY_ID_END], source)
 
-    def received(self, source: Address, message: Message, size_bytes: int = 0) -> None:
+    def received(
+        self, source: Address, message: Message, size_bytes: int = 0, *, is_plain: bool = False
+    ) -> None:
         self.stats.kind_bytes_received[message.kind] += size_bytes or encoded_bytes(message)
         if isinstance(message, UnknownMessage):
             self.stats.frames_skipped += 1
-        else:
+        elif not is_plain or self.takes_plaintext(source.host):
             self._receive(source, message)
+            if self.admission is not None:
+                self.admission.message_handled(is_plain=is_plain)
 
     def hand_to_relay(self, link: Link) -> bool:
         endpoint = self._accept_relay()
@@ -452,7 +515,9 @@ class Bus:
             return
         self._mismatched.add(source[:2])
         what = "a cluster-secret or tls-cluster, and this node has neither"
-        if self.keyring is not None:
+        if self._uses_keys:
+            what = "a cluster-secret, tls-cluster or the open bus of release 1.4, unlike this node"
+        elif self.keyring is not None:
             what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(
             "warning",

@@ -19,8 +19,10 @@ from collections.abc import Callable
 from hmac import compare_digest
 from typing import Final, NamedTuple
 
+from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.bus.crypto import (
     DatagramKeys,
+    DerivedKeys,
     RecordDecryptor,
     RecordEncryptor,
     Sent,
@@ -28,6 +30,7 @@ from starling.cluster.node.bus.crypto import (
     make_hello,
     verify_hello,
 )
+from starling.cluster.node.bus.key_exchange import KeyExchange
 from starling.protocol.gossip.envelope import (
     ENCRYPTED_DATAGRAM,
     KEY_ID_END,
@@ -63,9 +66,13 @@ class KeyRing:
     def set_secrets(self, secrets: tuple[bytes, ...]) -> None:
         """Replaces the accepted secrets and discards the keys derived from any other secret."""
         self.secrets = secrets
-        self._by_id = {key_id: keys for key_id, keys in self._by_id.items() if keys.secret in secrets}
+        self.keep_keys(secrets.__contains__)
+
+    def keep_keys(self, is_valid: Callable[[bytes], bool]) -> None:
+        """Discards the keys whose secret, or whose peer's credential, is no longer valid."""
+        self._by_id = {key_id: keys for key_id, keys in self._by_id.items() if is_valid(keys.secret)}
         kept = {
-            peer: tuple(each for each in peer_keys if each.secret in secrets)
+            peer: tuple(each for each in peer_keys if is_valid(each.secret))
             for peer, peer_keys in self._by_peer.items()
         }
         self._by_peer = {peer: peer_keys for peer, peer_keys in kept.items() if peer_keys}
@@ -93,11 +100,26 @@ class KeyRing:
             if verify_hello(secret, hello):
                 nonce = make_nonce(self.identity, self._random_bytes)
                 agreed = derive_keys(secret, hello, nonce)
-                identity = identity_in(hello[PREFACE_BYTES:])
-                keys = DatagramKeys(secret, agreed.key_id, agreed.to_opener, agreed.to_acceptor, identity)
-                self._by_id[keys.key_id] = keys
-                return IncomingHandshake(nonce + agreed.proof, RecordDecryptor(agreed.link_key), keys)
+                return self.accepted(secret, identity_in(hello[PREFACE_BYTES:]), agreed, nonce + agreed.proof)
         return None
+
+    def accepted(
+        self, secret: bytes, identity: bytes, agreed: DerivedKeys, answer: bytes = b""
+    ) -> IncomingHandshake:
+        """Makes the UDP keys of an incoming handshake valid for receiving, as accept() describes."""
+        keys = DatagramKeys(secret, agreed.key_id, agreed.to_opener, agreed.to_acceptor, identity)
+        self._by_id[keys.key_id] = keys
+        return IncomingHandshake(answer, RecordDecryptor(agreed.link_key), keys)
+
+    def exchange(self, admission: Admission, peer_host: str, write: Callable[[bytes], None]) -> KeyExchange:
+        """Returns this node's side of a handshake without a secret."""
+        return KeyExchange(admission, self.identity, self._random_bytes, peer_host, write)
+
+    @staticmethod
+    def opened(secret: bytes, identity: bytes, agreed: DerivedKeys) -> tuple[RecordEncryptor, DatagramKeys]:
+        """Returns the encryptor for TCP and the keys for UDP of a completed outgoing handshake."""
+        keys = DatagramKeys(secret, agreed.key_id, agreed.to_acceptor, agreed.to_opener, identity)
+        return RecordEncryptor(agreed.link_key), keys
 
     def install(self, keys: DatagramKeys) -> None:
         """Makes `keys` the encryption keys for UDP datagrams to the node that shares them. The previous
@@ -185,6 +207,4 @@ class OutgoingHandshake:
         agreed = derive_keys(self.secret, self.hello, answer[:NONCE_BYTES])
         if not compare_digest(agreed.proof, answer[NONCE_BYTES:]):
             return None
-        identity = identity_in(answer)
-        keys = DatagramKeys(self.secret, agreed.key_id, agreed.to_acceptor, agreed.to_opener, identity)
-        return RecordEncryptor(agreed.link_key), keys
+        return KeyRing.opened(self.secret, identity_in(answer), agreed)

@@ -1,8 +1,8 @@
 """The TCP connections (links) of the cluster bus. Each carries messages one way; see
 protocol/gossip/envelope.py for the wire format.
 
-Anyone can connect. The peer counts as unauthenticated until its first message has arrived and, if
-`cluster-secret` is set, has been decrypted.
+Anyone can connect. The peer counts as unauthenticated until its first message has arrived and, unless the
+bus is open, has been decrypted.
 """
 
 from __future__ import annotations
@@ -13,23 +13,29 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.world import REFUSED, TLS_FAILED, Link
 from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode
 from starling.protocol.gossip.envelope import (
     DATAGRAM_FALLBACK,
     ENCRYPTED_LINK,
     HELLO_BYTES,
+    KEYED_HELLO_BYTES,
+    KEYED_LINK,
     PLAIN_LINK,
     PREFACE_BYTES,
     REFUSAL,
+    REFUSALS,
     RELAY_LINK,
     RESPONSE_BYTES,
+    identity_in,
     may_deliver,
 )
 from starling.protocol.gossip.messages import Message
 
-if TYPE_CHECKING:  # Importing `cryptography` takes 20 ms, which a node without a secret avoids.
-    from starling.cluster.node.bus.crypto import RecordEncryptor
+if TYPE_CHECKING:  # Importing `cryptography` takes 20 ms, which a node without a cluster avoids.
+    from starling.cluster.node.bus.crypto import DatagramKeys, RecordEncryptor
+    from starling.cluster.node.bus.key_exchange import KeyExchange
     from starling.cluster.node.bus.keyring import IncomingHandshake, KeyRing
 
 _TLS_HANDSHAKE = b"\x16\x03"
@@ -85,11 +91,23 @@ class LinkHost(Protocol):
     port: int
     sendbuf_limit: int
     keyring: KeyRing | None
+    admission: Admission | None
     on_refused: Callable[[Address], None]
 
     def now_ms(self) -> int: ...
 
-    def received(self, source: Address, message: Message) -> None: ...
+    def received(self, source: Address, message: Message, *, is_plain: bool = False) -> None: ...
+
+    def keyring_for(self, to: Address) -> KeyRing | None:
+        """Returns None if the node at this address is sent plaintext."""
+
+    def takes_plaintext(self, host: str) -> bool: ...
+
+    def ignored_handshake(self, to: Address) -> None:
+        """Reports that a peer has closed a link instead of exchanging keys, as one with an open bus does."""
+
+    def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
+        """Reports a key exchange that has ended with one of REFUSALS."""
 
     def malformed(self, source: Address, error: MalformedFrame) -> None: ...
 
@@ -121,8 +139,11 @@ class OutgoingLink:
         self.identity = b""
         """The node that has accepted the link, if the handshake names it."""
         self._host = host
-        self._handshake = host.keyring.start_handshake(host.port) if host.keyring is not None else None
+        self._keyring = keyring = host.keyring_for(to)
+        self._handshake = keyring.start_handshake(host.port) if keyring and keyring.secrets else None
+        self._exchange: KeyExchange | None = None
         self.secret = self._handshake.secret if self._handshake is not None else None
+        """The `cluster-secret` value in use, or the peer's credential after a key exchange."""
         self._response = b""
         self._encryptor: RecordEncryptor | None = None
         self._link: Link | None = None
@@ -166,35 +187,64 @@ class OutgoingLink:
         self._link = link
         if self._ended:
             link.abort()
-        elif self._handshake is None:
-            self._begin(PLAIN_LINK + self._host.port.to_bytes(2, "big"))
-        else:
+        elif self._handshake is not None:
             self._write(self._handshake.hello)
+        elif self._keyring is not None and self._host.admission is not None:
+            self._exchange = self._keyring.exchange(self._host.admission, link.peer_address[0], self._write)
+            self._exchange.open(self._host.port)
+        else:
+            self._begin(PLAIN_LINK + self._host.port.to_bytes(2, "big"))
 
     def received(self, data: bytes) -> None:
         """Verifies the peer's handshake response and then sends the queued messages. Any other input closes
         the connection, because it carries messages in one direction only.
         """
+        if self._ended:
+            return
         self._response += data
         if self._response[: len(REFUSAL)] == REFUSAL:
             self._host.secret_mismatch(self.to)
         elif self._handshake is not None and not self.is_ready:
             if len(self._response) < RESPONSE_BYTES:
                 return
-            agreed = self._handshake.finish(self._response)
-            if agreed is not None and self._host.keyring is not None:
-                self._encryptor, keys = agreed
-                self.identity = keys.identity
-                self._host.keyring.install(keys)
-                self._host.keyring.found_at(self.to[:2], keys.identity)
-                self._begin(b"")
+            if (agreed := self._handshake.finish(self._response)) is not None:
+                self._begin_encrypted(*agreed)
                 return
+        elif self._exchange is not None and not self.is_ready:
+            self._continue_exchange(self._exchange, data)
+            return
         self.abort()
+
+    def _continue_exchange(self, exchange: KeyExchange, data: bytes) -> None:
+        try:
+            outcome = exchange.feed(data)
+        except MalformedFrame as error:
+            self._host.malformed(self.to, error)
+            self.abort()
+            return
+        if outcome is None:
+            return
+        if outcome.agreed is None or self._keyring is None:
+            self._host.refused(self.to, outcome.verdict, is_ours=outcome.is_ours)
+            self.close()
+        else:
+            peer, keys = outcome.agreed
+            self.secret = peer.credential
+            self._begin_encrypted(*self._keyring.opened(peer.credential, peer.identity, keys))
+
+    def _begin_encrypted(self, encryptor: RecordEncryptor, keys: DatagramKeys) -> None:
+        self._encryptor, self.identity = encryptor, keys.identity
+        if self._keyring is not None:
+            self._keyring.install(keys)
+            self._keyring.found_at(self.to[:2], keys.identity)
+        self._begin(b"")
 
     def closed(self, reason: str) -> None:
         # A peer that rejects our certificate may do so after the link already looks connected here.
         if not self.is_ready and reason.startswith(TLS_FAILED):
             self._host.tls_failed(reason, self.to)
+        if self._exchange is not None and not (self._response or self._ended):
+            self._host.ignored_handshake(self.to)
         self._unregister()
         if reason == REFUSED:
             self._host.on_refused(self.to)
@@ -239,6 +289,7 @@ class IncomingLink:
         self._peer = Address("", 0)
         self._hello = b""
         self._frames: StreamDecoder | None = None
+        self._exchange: KeyExchange | None = None
         self._accepted: IncomingHandshake | None = None
 
     @property
@@ -248,7 +299,7 @@ class IncomingLink:
 
     @property
     def secret(self) -> bytes | None:
-        """The `cluster-secret` value that the peer authenticated with, or None."""
+        """The `cluster-secret` value or the credential that the peer authenticated with, or None."""
         return self._accepted.keys.secret if self._accepted is not None else None
 
     def connected(self, link: Link) -> None:
@@ -263,7 +314,9 @@ class IncomingLink:
         self._host.stats.bytes_received += len(data)
         self.received_bytes += len(data)
         try:
-            if self._frames is None and self._accepted is None:
+            if self._exchange is not None and self.source is None:
+                data = self._continue_exchange(self._exchange, self._link, data)
+            elif self._frames is None and self._accepted is None:
                 self._hello += data
                 data = self._parse_hello(self._link)
             messages = self._messages(data) if data else []
@@ -277,7 +330,7 @@ class IncomingLink:
             if not self.refused:
                 self.sender = message.sender
                 self._host.stats.link_frames_received += 1
-                self._host.received(source, message)
+                self._host.received(source, message, is_plain=self._accepted is None)
 
     def state(self) -> tuple[int, int]:
         """Returns the link's creation time and its number of unsent bytes."""
@@ -313,7 +366,7 @@ class IncomingLink:
                 self.abort()
             return b""
         magic = hello[: len(PLAIN_LINK)]
-        if not PLAIN_LINK.startswith(magic) and not ENCRYPTED_LINK.startswith(magic):
+        if not any(each.startswith(magic) for each in (PLAIN_LINK, ENCRYPTED_LINK, KEYED_LINK)):
             speaks_tls = hello.startswith(_TLS_HANDSHAKE)
             raise MalformedFrame("unexpected TLS; check tls-cluster" if speaks_tls else "not a Starling node")
         if len(hello) < PREFACE_BYTES:
@@ -321,11 +374,14 @@ class IncomingLink:
         port = int.from_bytes(hello[len(PLAIN_LINK) : PREFACE_BYTES], "big")
         self._peer = Address(link.peer_address[0], port, by_link=True)
         keyring = self._host.keyring
-        if (magic == PLAIN_LINK) != (keyring is None):
-            self._refuse(link)
-        elif keyring is None:
+        if magic == PLAIN_LINK and self._host.takes_plaintext(self._peer.host):
             self._frames = StreamDecoder()
             return hello[PREFACE_BYTES:]
+        if magic == KEYED_LINK and self._host.admission is not None and not (keyring and keyring.secrets):
+            if len(hello) >= KEYED_HELLO_BYTES:
+                self._begin_exchange(self._host.admission, link)
+        elif magic != ENCRYPTED_LINK or keyring is None or not keyring.secrets:
+            self._refuse(link)
         elif len(hello) >= HELLO_BYTES:
             self._accepted = keyring.accept(hello[:HELLO_BYTES])
             if self._accepted is None:
@@ -334,6 +390,38 @@ class IncomingLink:
                 self._host.stats.bytes_sent += len(self._accepted.answer)
                 link.write(self._accepted.answer)
                 return hello[HELLO_BYTES:]
+        return b""
+
+    def _begin_exchange(self, admission: Admission, link: Link) -> None:
+        def write(data: bytes) -> None:
+            self._host.stats.bytes_sent += len(data)
+            link.write(data)
+
+        if len(self._hello) > KEYED_HELLO_BYTES:
+            raise MalformedFrame("data before the end of the handshake")
+        if self._host.keyring is None:
+            if self._hello[-1]:
+                admission.closed_by(identity_in(self._hello[PREFACE_BYTES:]))
+            self.abort()
+        else:
+            self._exchange = self._host.keyring.exchange(admission, self._peer.host, write)
+            self._exchange.accept(self._hello)
+
+    def _continue_exchange(self, exchange: KeyExchange, link: Link, data: bytes) -> bytes:
+        """Returns the bytes that follow the handshake."""
+        if self._accepted is not None:
+            if data not in REFUSALS:
+                return data
+            self._host.refused(self._peer, data, is_ours=False)
+            self.abort()
+        elif (outcome := exchange.feed(data)) is not None:
+            if outcome.agreed is not None and self._host.keyring is not None:
+                peer, keys = outcome.agreed
+                self._accepted = self._host.keyring.accepted(peer.credential, peer.identity, keys)
+                return exchange.unread
+            self._host.refused(self._peer, outcome.verdict, is_ours=True)
+            self.refused = True
+            link.close()
         return b""
 
     def _refuse(self, link: Link) -> None:

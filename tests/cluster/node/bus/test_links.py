@@ -27,7 +27,7 @@ def test_the_send_queue_of_a_link_is_limited(secrets: tuple[tuple[str, ...], ...
     assert pair.buses[0].stats.frames_dropped == 2
 
 
-@pytest.mark.parametrize("first", [b"GET / HTTP/1.1\r\n", b"STARLNG3\x42\x68", b"\0"])
+@pytest.mark.parametrize("first", [b"GET / HTTP/1.1\r\n", b"STARLNG9\x42\x68", b"\0"])
 def test_a_peer_that_is_not_a_node_is_disconnected_at_once(first: bytes) -> None:
     pair = BusPair()
     outsider = pair.connect_outsider(first)
