@@ -341,6 +341,7 @@ class Components:
         )
         self.autopilot.restore(loaded.autopilot)
         self._state.members.restore(loaded.peers)
+        self._state.member_keys.restore(loaded.bus_keys, has_members=bool(self._state.members.others))
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)

@@ -107,7 +107,7 @@ class Core:
         self.slot_map, self.epochs, self.votes = state.slot_map, state.epochs, state.votes
         self.promises, self.local_copy, self.management = state.promises, state.local_copy, state.management
         self.settings, self.me, self.peers = state.env.settings, state.members.me, state.members.peers
-        self.identity = state.identity
+        self.identity, self.member_keys = state.identity, state.member_keys
         self.owners = state.slot_map.owners
         self.serving = state.slot_map.serving
         self.reading = state.slot_map.reading
@@ -215,6 +215,28 @@ class Core:
         self.settings.relay_key = key
         self._components.announcer.member(above=self.members.saved_incarnation)
         self._settle()
+
+    def open_bus(self, now_ms: int) -> None:
+        """Notes that this node has joined a cluster that may have members of release 1.4."""
+        self._begin(now_ms)
+        self.member_keys.open()
+        self._settle()
+
+    def close_bus(self, now_ms: int, *, trusts_members: bool) -> None:
+        """Ends the open bus. Contacting every member makes it close its bus too, and present its key."""
+        self._begin(now_ms)
+        self.member_keys.close(peer.node_id for peer in self.members.others if trusts_members)
+        self._components.capabilities.ask_all()
+        self._settle()
+
+    def update_member_keys(self, now_ms: int, keys: dict[str, bytes], removed_ids: list[str]) -> None:
+        self._begin(now_ms)
+        self.member_keys.update(keys, removed_ids)
+        self._settle()
+
+    def note_password_refusal(self, now_ms: int, *, is_ours: bool) -> None:
+        """Notes that the bus has refused a peer or was refused, which explains why a node has not joined."""
+        self._components.membership.password_check.note_refusal(now_ms, is_ours=is_ours)
 
     # Before and after each input
 

@@ -24,6 +24,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
   this node's id, and can hold every type of value.
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `autoAcks`: every member has had `cluster-write-acks auto` (failover/write_acks/auto_switch.py).
+- `busKeys`: the bus is closed, and these are the members' public keys (state/member_keys.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -47,6 +48,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
+from starling.cluster.core.state.member_keys import keys_from_text
 from starling.cluster.core.state.state import State
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
@@ -187,6 +189,8 @@ def saved_text(state: State) -> str:
         lines[-1] += " handOverEpoch 1"
     if state.env.settings.allows_auto_acks:
         lines[-1] += " autoAcks 1"
+    if state.member_keys.is_closed and state.members.others:
+        lines[-1] += f" busKeys {state.member_keys.to_text()}"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -246,6 +250,7 @@ class SavedView:
     incarnation: int = 0
     has_hand_over_epoch: bool = False
     allows_auto_acks: bool = False
+    bus_keys: dict[str, bytes] | None = None
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -360,6 +365,10 @@ class _Parser:
             view.departed = migration_records.parse_slots(pairs["departed"]) if "departed" in pairs else 0
         except ValueError as error:
             raise self._fail(f"bad migrations: {error}") from error
+        try:
+            view.bus_keys = keys_from_text(pairs["busKeys"]) if "busKeys" in pairs else None
+        except ValueError as error:
+            raise self._fail(f"bad busKeys: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs

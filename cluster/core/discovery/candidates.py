@@ -111,7 +111,7 @@ class Candidates:
             return self._seeds.problem() or f"no seed belongs to a cluster yet, and {cause}"
         seeds = self._seeds.founding_seeds()
         if reason := next(filter(None, map(self._unfit, seeds.values())), "") or self._seeds.problem():
-            return reason
+            return reason + ", or the nodes' passwords differ" * self._password_check.has_failed
         founder = seeds[min(seeds)]
         if founder.sender != self._members.me.node_id:
             return founder.reason or f"waits for seed {founder.seed} to found the cluster"

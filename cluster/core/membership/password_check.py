@@ -3,7 +3,7 @@
 A member gets all data and passwords, and can change them. So a node's Meet, Welcome, Hello or FirstLayout has
 no effect until it has answered a PasswordRequest. All of those are repeated, so this needs no timer.
 
-It stops only nodes that follow the protocol. Without cluster-secret or tls-cluster, messages can be forged.
+It serves only the open bus of a cluster that may have members of release 1.4, where messages can be forged.
 
 - A member sends no proof to a node outside its cluster.
 - A member that is catching up admits no node, because its passwords may be retired. Without any sign of a
@@ -69,6 +69,12 @@ class PasswordCheck:
     def has_failed(self) -> bool:
         """Whether this node has just refused another, or was refused."""
         return self._env.now_ms < max(self._refusing_until_ms, self._refused_until_ms)
+
+    def note_refusal(self, now_ms: int, *, is_ours: bool) -> None:
+        if is_ours:
+            self._refusing_until_ms = now_ms + REFUSAL_MS
+        else:
+            self._refused_until_ms = now_ms + REFUSAL_MS
 
     # The node that asks
 

@@ -8,6 +8,7 @@ from starling.cluster.core.state.epochs import Epochs
 from starling.cluster.core.state.identity import Identity
 from starling.cluster.core.state.local_copy import LocalCopy
 from starling.cluster.core.state.management import Management
+from starling.cluster.core.state.member_keys import MemberKeys
 from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
@@ -27,6 +28,7 @@ class State:
         self.outbox = outbox = Outbox(env, me, self._header)
         self.members = members = Members(env, outbox, me, base)
         self.identity = Identity(outbox)
+        self.member_keys = MemberKeys(outbox)
         self.voters = Voters(env, outbox, members)
         self.slot_map = SlotMap(outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)
