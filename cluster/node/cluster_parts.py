@@ -29,6 +29,7 @@ from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.hooks import RequestHooks
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.cluster.node.shared.directives import preset_directives
 from starling.cluster.node.shared.join_passwords import JoinPasswords, password_hashes
 from starling.cluster.node.shared.manager import SharedManager
@@ -123,6 +124,9 @@ class ClusterParts:
         server.sharing = self.shared = SharedManager(
             world, log, server, core, engine, files, node.config_changes, precedence
         )
+        self.bus_admission = BusAdmission(
+            world, log, server, core, self.bus, self.join_passwords, self.standalone, self.driver.settle
+        )
 
     def open_bus(self) -> None:
         """Raises StartError."""
@@ -135,6 +139,7 @@ class ClusterParts:
                 "computed by adding 10000 to the Redis port, exceeds 65535."
             )
         self._server.buffers.bus_link_bytes = bus.unsent_bytes
+        bus.set_admission(self.bus_admission)
         bus.set_sendbuf_limit(options.cluster_link_sendbuf_limit)
         bus.set_secrets(options.cluster_secret, by_tls=options.tls_cluster)
         try:

@@ -403,6 +403,7 @@ class ServerNode:
                 "autopilot": cluster.autopilot.tick,
                 "shared state": cluster.shared.tick,
                 "open bus": cluster.join_passwords.tick,
+                "bus admission": cluster.bus_admission.tick,
                 **events,
             }
             checks["data proof"] = cluster.data_proof.tick

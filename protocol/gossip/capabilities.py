@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 30. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 31. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -14,7 +14,9 @@ AUTO_ACKS: Final = 1 << 28
 """The node has `cluster-write-acks auto`."""
 AUTO_ACKS_IN_EFFECT: Final = 1 << 29
 """The node knows that every member has had AUTO_ACKS."""
-ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS
+CLOSED_BUS: Final = 1 << 30
+"""The node can authenticate bus links with its own key."""
+ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS
 """What every node of this release advertises."""
 
 

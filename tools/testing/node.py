@@ -28,7 +28,7 @@ from starling.tools.testing.health import closed_slots, fetch_view, unserved
 
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""
-_CLUSTER_FILES = ("nodes.conf", "nodes.conf.recent", "nodes.conf.shared", "nodes.conf.own")
+_CLUSTER_FILES = ("nodes.conf", "nodes.conf.recent", "nodes.conf.shared", "nodes.conf.own", "nodes.conf.key")
 _WATCH_TIMEOUT_S = 1.0
 """The reply timeout of the thread that polls nodes for a failover. It is short so that a paused node does not
 delay polling the others.

@@ -1,4 +1,4 @@
-"""Chooses the passwords with which nodes join over an open cluster bus, and warns of such a bus."""
+"""Chooses the passwords with which nodes join, and warns of an open cluster bus."""
 
 from __future__ import annotations
 
@@ -27,9 +27,8 @@ from starling.cluster.spec.options import ServerOptions
 
 _CHECK_INTERVAL_MS: Final = 1000
 _OPEN_BUS: Final = (
-    "WARNING: This node has a password, but its cluster bus has neither cluster-secret nor tls-cluster. Any "
-    "host that reaches the bus port can forge messages, and so obtain the data and passwords. "
-    "docs/security.md shows how to add cluster-secret without downtime."
+    "WARNING: This node has a password, but its cluster bus stays open until every member is up and none "
+    "runs release 1.4. Until then, any host that reaches the bus port can obtain the data and passwords."
 )
 
 
@@ -78,8 +77,8 @@ class JoinPasswords:
         self._has_warned = False
 
     @property
-    def _is_bus_open(self) -> bool:
-        return not (self._server.options.cluster_secret or self._server.options.tls_cluster)
+    def _has_secret(self) -> bool:
+        return bool(self._server.options.cluster_secret or self._server.options.tls_cluster)
 
     def known(self) -> list[bytes]:
         hashes = (*password_hashes(self._server.options), *self._configured, *_hashes(self._server.users))
@@ -92,12 +91,18 @@ class JoinPasswords:
         )
 
     def accepted_for_tunnels(self) -> list[bytes] | None:
-        default = self._server.users.default
-        if not self._is_bus_open:
+        # A node without members may be about to join a cluster of 1.4.
+        if self._has_secret or (self._core.member_keys.is_closed and self._core.members.others):
             return []
-        hashes = [] if default.is_open and _may_run(default, "acl|setuser") else _hashes(self._server.users)
-        if self._may_be_outdated(has_password=bool(hashes)):
-            return None
+        return None if self.may_be_outdated() else self.valid()
+
+    def _current(self) -> list[bytes]:
+        default = self._server.users.default
+        return [] if default.is_open and _may_run(default, "acl|setuser") else _hashes(self._server.users)
+
+    def valid(self) -> list[bytes]:
+        """Returns the hashes that admit a node as far as this one knows, or [] if it needs none."""
+        hashes = self._current()
         return list(dict.fromkeys((*hashes, *self._next_hashes()))) if hashes else []
 
     def _next_hashes(self) -> Iterator[bytes]:
@@ -139,7 +144,7 @@ class JoinPasswords:
         new = set(edit.fingerprints).difference(edit.retired, former(content, key))
         return [each for each in hashes if fingerprint(Part.PASSWORDS, b"#" + each) in new]
 
-    def _may_be_outdated(self, *, has_password: bool) -> bool:
+    def may_be_outdated(self) -> bool:
         """Whether this member may have missed a change of passwords, and must admit no node yet.
 
         If nothing suggests a shared password, that ends after CLIENT_WAIT_MS, so that nodes can still join a
@@ -151,14 +156,15 @@ class JoinPasswords:
             return False
         if self._stale_since_ms is None:
             self._stale_since_ms = core.now_ms
-        has_sign = has_password if core.shared.content.version else self._precedence.file.exists
+        has_sign = bool(self._current()) if core.shared.content.version else self._precedence.file.exists
         is_early = core.now_ms - self._stale_since_ms < CLIENT_WAIT_MS
         return is_early or has_sign or core.shared.catch_up.needed is not None
 
     def tick(self) -> None:
         if self._stale_since_ms is not None and self._core.shared.is_current:
             self._stale_since_ms = None
-        is_exposed = not self._server.users.default.is_open and self._is_bus_open
+        is_bus_open = not (self._has_secret or self._core.member_keys.is_closed)
+        is_exposed = is_bus_open and not self._server.users.default.is_open
         if is_exposed and not self._has_warned:
             self._log("warning", _OPEN_BUS)
         self._has_warned = is_exposed

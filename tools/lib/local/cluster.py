@@ -60,7 +60,7 @@ _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "appendonlydir.owner", "redis.conf")
 _NODES_CONF_SUFFIXES = (
-    *("", ".lock", ".reserve", ".tmp", ".recent", ".recent.spare", ".acked", ".shared", ".own"),
+    *("", ".lock", ".reserve", ".tmp", ".recent", ".recent.spare", ".acked", ".shared", ".own", ".key"),
     *(".synced", ".syncing", ".spare"),  # Releases up to 1.0 wrote these.
 )
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")

@@ -132,10 +132,18 @@ def test_frames_sent_during_a_partition_arrive_in_order_after_it_heals() -> None
     assert numbers == [0, 1, 2, 3, 4]
 
 
+def node_with_open_bus() -> SingleNode:
+    """Only the open bus of a cluster of 1.4 parses frames from an unauthenticated peer."""
+    single = SingleNode(cluster_enabled="yes")
+    single.node.cluster.bus.admission = None
+    single.node.cluster.bus.set_secrets((), by_tls=False)
+    return single
+
+
 @settings(max_examples=60, deadline=None)
 @given(chunks=st.lists(st.binary(min_size=1, max_size=200), min_size=1, max_size=5), magic=st.booleans())
 def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes], magic: bool) -> None:
-    single = SingleNode(cluster_enabled="yes")
+    single = node_with_open_bus()
     raw = single.connect(BUS_PORT)
     start = b"STARLNG1\x42\x68" if magic else b""
     for chunk in [start, *chunks]:
@@ -149,7 +157,7 @@ def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes]
 
 
 def test_a_flood_of_malformed_datagrams_is_logged_once_a_second() -> None:
-    single = SingleNode(cluster_enabled="yes")
+    single = node_with_open_bus()
     chooser = random.Random(1)
     for _ in range(3000):
         single.network.send_datagram(chooser.randbytes(64), ("10.9.9.9", 1), (HOST, BUS_PORT))
@@ -161,7 +169,7 @@ def test_a_flood_of_malformed_datagrams_is_logged_once_a_second() -> None:
 
 
 def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
-    single = SingleNode(cluster_enabled="yes")
+    single = node_with_open_bus()
     frame = encode(Probe(IDS[0], 1, 7, 0, 0, 0))
     for end in range(len(frame)):
         single.network.send_datagram(frame[:end], ("10.9.9.9", 1), (HOST, BUS_PORT))

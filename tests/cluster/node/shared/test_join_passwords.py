@@ -1,4 +1,4 @@
-"""Tests for which nodes can join a self-managing cluster that has a password, but an open cluster bus."""
+"""Tests for which nodes can join a self-managing cluster that has a password, but no cluster-secret."""
 
 from hashlib import sha256
 
@@ -60,7 +60,7 @@ def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
     assert joined(cluster, *refused, add(cluster, "pw")) == [False] * 4 + [True]
     for host in refused:
         assert "current password" in why_not_ready(host.node.server)
-        assert logged(host, "refuses this node") == 1
+        assert 1 <= logged(host, "refuses this node") <= len(members)
     assert any(logged(host, "it knows no valid password") for host in members)
     assert [core_of(host).outbox.messages_sent.get("password-proof") for host in members] == proofs
     refused[0].call("CONFIG", "SET", "requirepass", "pw", "masterauth", "pw")
@@ -92,9 +92,14 @@ def test_a_removed_member_joins_again_with_the_password_in_its_files():
     call(cluster, "old", "CLUSTER SHARED CONFIG SET requirepass new")
     cluster.until(lambda: id_of(spare) in core_of(cluster.hosts[0]).management.removed, 60_000)
     spare.start()
-    assert joined(cluster, spare, after_ms=4000) == [False]
+    joined(cluster, after_ms=4000)
+    assert logged(spare, "refuses this node")
+    assert not any(core_of(host).members.get(id_of(spare)) for host in cluster.hosts[:3])
+    old_id = id_of(spare)
     restart(spare, requirepass="new")
-    assert joined(cluster, spare) == [True]
+    joined(cluster, after_ms=4000)
+    assert id_of(spare) != old_id
+    assert core_of(cluster.hosts[0]).members.get(id_of(spare))
 
 
 def test_the_users_that_can_copy_the_data_admit_a_node_also_by_their_hash():
@@ -133,13 +138,12 @@ def test_the_cluster_secret_is_enough():
     assert not logged(cluster.hosts[0], "cluster-secret")
 
 
-def test_a_cluster_that_is_managed_by_hand_only_warns():
+def test_a_cluster_that_is_managed_by_hand_refuses_a_node_without_its_password():
     cluster = formed_cluster(3, primaries=3)
     assert not logged(cluster.hosts[0], "cluster-secret")
     config_set(cluster.hosts, "requirepass", "pw")
     host = add(cluster, cluster_seeds=SEEDS, cluster_shards="3")
-    assert joined(cluster, host, after_ms=5000) == [True]
-    assert logged(cluster.hosts[0], "neither cluster-secret nor tls-cluster") == 1
+    assert joined(cluster, host, after_ms=5000) == [False]
     cluster.send(host.host, "CLUSTER", "SHARED", "ACL", "SETUSER", "default", "nopass")
     joined(cluster, after_ms=10_000)
     assert cluster.hosts[0].call("PING").startswith(b"NOAUTH")

@@ -1,0 +1,185 @@
+"""Keeps a bus without `cluster-secret` and `tls-cluster` as closed as the client port.
+
+A node admits a member that proves the key stored for it, and any other peer only as it would a client: with a
+valid password, or by protected mode if there is none. Both ends of a link apply this rule. A peer's key is
+stored once it is a member, so no later change of passwords separates two members or keeps one from returning.
+
+A cluster of release 1.4 keeps its open bus until every member is upgraded, because a node may return to 1.4
+until then. Each node then stores the first key that each of those members presents.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.admission import Applicant
+from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.clients.addresses import is_local
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.join_passwords import JoinPasswords
+from starling.cluster.node.shared.node_key import KEY_SUFFIX, load_node_key
+from starling.cluster.node.shared.refusal_log import RefusalLog
+from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.protocol.gossip.capabilities import CLOSED_BUS
+from starling.protocol.gossip.envelope import ADMITTED, NEEDS_PASSWORD, NOT_LOCAL, NOT_YET, identity_of
+
+GUESTS_MAX: Final = 4096
+
+
+class BusAdmission:
+    """The `Admission` protocol documents the methods that the bus calls. Those of a handshake leave changes of
+    the core to tick(), because the bus may be polled during a slow command.
+    `settle` carries out the effects of such a change.
+    """
+
+    def __init__(
+        self,
+        world: World,
+        log: Log,
+        server: Server,
+        core: Core,
+        bus: Bus,
+        passwords: JoinPasswords,
+        standalone: StandalonePort,
+        settle: Callable[[], None],
+    ) -> None:
+        from starling.cluster.node.bus.key_exchange import public_key_of
+
+        self._world, self._log, self._server, self._core, self._bus = world, log, server, core, bus
+        self._passwords, self._standalone, self._settle = passwords, standalone, settle
+        self._keys = core.member_keys
+        self.private_key = load_node_key(world, log, server.options.cluster_config_file + KEY_SUFFIX)
+        self._public_key = public_key_of(self.private_key)
+        self._refusals = RefusalLog(log, world.now_ms)
+        self._guests: dict[bytes, Applicant] = {}
+        """By credential, the admitted peers whose keys are not stored."""
+        self._listed_ids: tuple[str, ...] = ()
+        self._ids_by_identity: dict[bytes, str] = {}
+        self._checked_ids: tuple[str, ...] = ()
+        self._must_close = self._is_tick_due = False
+
+    @property
+    def has_members(self) -> bool:
+        return bool(self._core.members.others)
+
+    @property
+    def is_empty(self) -> bool:
+        return not (self.has_members or self._core.me.claims or self._server.stored_count())
+
+    @property
+    def is_closed(self) -> bool:
+        return self._keys.is_closed
+
+    def password_hashes(self) -> list[bytes]:
+        return list(dict.fromkeys((*self._passwords.known(), *self._passwords.valid())))
+
+    def _member_id(self, identity: bytes) -> str:
+        if (ids := self._core.members.ids) is not self._listed_ids:
+            self._listed_ids, self._ids_by_identity = ids, {identity_of(each): each for each in ids}
+        return self._ids_by_identity.get(identity, "")
+
+    def judge(self, applicant: Applicant) -> bytes:
+        node_id = self._member_id(applicant.identity)
+        stored = self._public_key if node_id == self._core.me.node_id else self._keys.by_id.get(node_id)
+        if stored == applicant.public_key:
+            return ADMITTED
+        if (guest := self._guests.get(applicant.credential)) is not None and guest.is_dialed:
+            applicant = applicant._replace(is_dialed=True)  # Its answers come on a link of its own.
+        # A node that has just joined must reach the members in order to catch up.
+        is_new_member = bool(node_id) and stored is None
+        verdict = ADMITTED if stored == b"" else self._judge_as_client(applicant, may_wait=not is_new_member)
+        if verdict == ADMITTED:
+            self._guests[applicant.credential] = applicant
+            self._tick_soon()
+        return verdict
+
+    def _judge_as_client(self, applicant: Applicant, *, may_wait: bool = True) -> bytes:
+        # An empty node knows the cluster that it asks to join only by the passwords that it was given for it.
+        if applicant.is_dialed and applicant.proven and self.is_empty:
+            return ADMITTED
+        if may_wait and self._passwords.may_be_outdated():
+            return NOT_YET
+        valid = self._passwords.valid()
+        if any(each in valid for each in applicant.proven):
+            return ADMITTED
+        if valid or not any(user.is_open for user in self._server.users):
+            return NEEDS_PASSWORD
+        return NOT_LOCAL if self._server.is_protected() and not is_local((applicant.host, 1)) else ADMITTED
+
+    def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
+        self._refusals.add(peer, verdict, is_ours=is_ours)
+        if verdict == NEEDS_PASSWORD:
+            self._core.note_password_refusal(self._world.now_ms(), is_ours=is_ours)
+
+    def closed_by(self, identity: bytes) -> None:
+        if self._member_id(identity):
+            self._must_close = True
+            self._tick_soon()
+
+    def message_handled(self, *, is_plain: bool) -> None:
+        if self._core.members.ids is not self._checked_ids and self._keys.is_closed:
+            if is_plain and self.has_members:
+                self._log("notice", "The cluster bus is open until no member runs release 1.4.")
+                self._core.open_bus(self._world.now_ms())
+                self._apply_switch()
+            else:
+                self._tick_soon()
+
+    def _tick_soon(self) -> None:
+        """A member's key must be stored at once, since the node may next restart with another password."""
+        if not self._is_tick_due:
+            self._is_tick_due = True
+            self._world.call_at(self._world.now_ms(), self.tick)
+
+    def tick(self) -> None:
+        self._is_tick_due = False
+        if not self._keys.is_closed:
+            if self._must_close or self._are_all_upgraded():
+                self._close()
+        elif self._guests or self._core.members.ids is not self._checked_ids:
+            self._review()
+
+    def _are_all_upgraded(self) -> bool:
+        """Only a node with slots can tell. One that has just joined may not know all members yet."""
+        others = self._core.members.others
+        is_informed = bool(self._core.me.owned) or not others
+        return is_informed and all(each.supports(CLOSED_BUS) and not each.seems_down() for each in others)
+
+    def _close(self) -> None:
+        self._must_close = False
+        self._log("notice", "The cluster bus is now closed. No node can return to release 1.4.")
+        # With a secret, no key would arrive to take the place of that trust.
+        self._core.close_bus(self._world.now_ms(), trusts_members=self._bus.keyring is None)
+        self._standalone.reauthenticate()  # The open bus has carried the relay key in plaintext.
+        self._apply_switch()
+
+    def _apply_switch(self) -> None:
+        options = self._server.options
+        self._bus.set_secrets(options.cluster_secret, by_tls=options.tls_cluster)
+        self._settle()
+
+    def _review(self) -> None:
+        """Stores the keys of new members, and shuts out the peers that would no longer be admitted. Datagram
+        keys never expire, so a retired password or a removed member's key would otherwise stay in use.
+        """
+        stored, new, revoked = self._keys.by_id, {}, set()
+        for credential, guest in list(self._guests.items()):
+            node_id = self._member_id(guest.identity)
+            if node_id and node_id != self._core.me.node_id:
+                new[node_id] = self._guests.pop(credential).public_key
+            elif len(self._guests) > GUESTS_MAX or self._judge_as_client(guest) != ADMITTED:
+                revoked.add(self._guests.pop(credential).credential)
+        self._checked_ids = self._core.members.ids
+        removed = sorted(stored.keys() - self._checked_ids)
+        revoked |= {identity_of(each) + stored[each] for each in (*removed, *new) if stored.get(each)}
+        revoked -= {identity_of(node_id) + key for node_id, key in new.items()}
+        if revoked:
+            self._bus.revoke(revoked)
+        if new or removed:
+            self._core.update_member_keys(self._world.now_ms(), new, removed)
+            self._settle()

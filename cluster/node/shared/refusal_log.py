@@ -1,0 +1,39 @@
+"""Logs why two nodes cannot use the bus with each other, and what to set."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.bus import MISMATCH_LOG_PERIOD_MS, MISMATCHES_MAX
+from starling.cluster.node.runtime.log import Log
+from starling.protocol.gossip.envelope import NEEDS_PASSWORD, NOT_LOCAL
+
+_PASSWORD: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
+_PROTECTED: Final = "Give all nodes the same password or cluster-secret, or set protected-mode no."
+_TEXTS: Final = {
+    (NEEDS_PASSWORD, True): f"Refusing the node at {{}}: it knows no valid password. If it should join, give "
+    f"it {_PASSWORD}.",
+    (NEEDS_PASSWORD, False): f"The node at {{}} refuses this node. Give this node {_PASSWORD}.",
+    (NOT_LOCAL, True): f"Refusing the node at {{}}: this node is in protected mode. {_PROTECTED}",
+    (NOT_LOCAL, False): f"The node at {{}} refuses this node, because it is in protected mode. {_PROTECTED}",
+}
+
+
+class RefusalLog:
+    """Logs each peer and reason once per period. A node that is only catching up is not worth a warning."""
+
+    def __init__(self, log: Log, now_ms: Callable[[], int]) -> None:
+        self._log, self._now_ms = log, now_ms
+        self._logged: set[str] = set()
+        self._since_ms = now_ms()
+
+    def add(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
+        if self._now_ms() - self._since_ms > MISMATCH_LOG_PERIOD_MS:
+            self._since_ms = self._now_ms()
+            self._logged.clear()
+        text = _TEXTS.get((verdict, is_ours), "").format(f"{peer.host}:{peer.port} (cluster bus)")
+        if text and text not in self._logged and len(self._logged) < MISMATCHES_MAX:
+            self._logged.add(text)
+            self._log("warning", text)

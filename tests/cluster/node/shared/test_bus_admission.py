@@ -1,0 +1,256 @@
+"""Tests for who can use a cluster bus that has neither cluster-secret nor tls-cluster."""
+
+import re
+from hashlib import sha256
+
+import pytest
+
+from starling.cluster.core import core as core_module
+from starling.cluster.core.effects import Address
+from starling.cluster.node.shared.bus_admission import BusAdmission
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, CLOSED_BUS
+from starling.protocol.gossip.codec import encode
+from starling.protocol.gossip.messages import FailureReports, Probe
+from starling.tools.sim.nodes.cluster import PORT, SimHost
+from tests.cluster.node.simulated import Cluster, crash_all, formed_cluster, logged, restart, start_all
+from tests.support.managed import stable_cluster, wait_stable
+
+pytestmark = pytest.mark.slow
+
+FAST = {"cluster_node_timeout": "1000"}
+
+
+def login(password):
+    return {"requirepass": password, "masterauth": password}
+
+
+def call(cluster, host, password, line):
+    client = cluster.client(host.host)
+    client.call("AUTH", password)
+    return client.call(*line.split())
+
+
+def add(cluster, **settings):
+    cluster.hosts.append(SimHost(cluster, f"10.0.0.{len(cluster.hosts) + 1}", settings))
+    return cluster.hosts[-1]
+
+
+def meet(cluster, host, other, password=""):
+    """Returns whether either node has become the other's member."""
+    assert call(cluster, host, password, f"CLUSTER MEET {other.host} {PORT}") == b"OK"
+    cluster.simulation.run_for(2500)
+    return bool(host.core.members.get(other.node_id) or other.core.members.get(host.node_id))
+
+
+def assert_whole(cluster, hosts):
+    cluster.simulation.run_for(3000)
+    for host in hosts:
+        assert host.core.is_ok
+        assert all(host.core.peers[each.node_id].reachable for each in hosts)
+        assert not host.core.outbox.by_link
+
+
+def with_passwords(*passwords):
+    """Forms a cluster without passwords, and gives them to its nodes one after another."""
+    cluster = formed_cluster(len(passwords), primaries=len(passwords), **FAST)
+    cluster.run(20)
+    for host, password in zip(cluster.hosts, passwords, strict=True):
+        restart(host, **login(password))
+        assert_whole(cluster, cluster.hosts)
+    return cluster
+
+
+def created(password="pw", count=3):
+    """Forms a cluster as `redis-cli --cluster create` does."""
+    cluster = Cluster(1, count, **FAST, **login(password))
+    for index, host in enumerate(cluster.hosts):
+        first, last = 16384 * index // count, 16384 * (index + 1) // count - 1
+        call(cluster, host, password, f"CLUSTER ADDSLOTSRANGE {first} {last}")
+    for host in cluster.hosts[1:]:
+        call(cluster, host, password, f"CLUSTER MEET {cluster.hosts[0].host} {PORT}")
+    assert_whole(cluster, cluster.hosts)
+    return cluster
+
+
+def takes_plaintext(cluster, host, sender_id):
+    before = host.node.cluster.bus.stats.kind_bytes_received[Probe.kind]
+    frame = encode(Probe(sender_id, 1, 7, 0, 0, 0))
+    cluster.network.datagrams[host.host, PORT + 10000][1](frame, "10.9.9.9", 5)
+    return host.node.cluster.bus.stats.kind_bytes_received[Probe.kind] > before
+
+
+@pytest.mark.parametrize("password", ["", "wrong"])
+def test_a_node_without_the_password_cannot_join_in_either_direction(password):
+    cluster = created()
+    member, outsider = cluster.hosts[0], add(cluster, **login(password))
+    assert not meet(cluster, outsider, member, password)
+    assert not meet(cluster, member, outsider, "pw")
+    assert logged(outsider, "refuses this node. Give this node the cluster's current password") == 1
+    assert logged(member, "it knows no valid password") == 1
+    assert not outsider.node.cluster.bus.stats.kind_bytes_received
+    assert not takes_plaintext(cluster, member, cluster.hosts[1].node_id)
+    assert meet(cluster, add(cluster), member, "pw")
+
+
+def test_a_blank_node_accepts_its_masterauth_only_from_a_node_that_it_has_contacted():
+    cluster = created()
+    host = add(cluster, requirepass="own")
+    assert not meet(cluster, cluster.hosts[0], host, "pw")
+    assert meet(cluster, host, cluster.hosts[0], "own")
+
+
+def test_a_password_hash_in_an_acl_file_is_enough():
+    cluster = created()
+    host = add(cluster, **login(""))
+    host.disk.contents["users.acl"] = f"user default on #{sha256(b'pw').hexdigest()} +@all\n".encode()
+    restart(host, aclfile="users.acl")
+    assert meet(cluster, host, cluster.hosts[0], "pw")
+    assert_whole(cluster, cluster.hosts)
+
+
+def test_members_stay_together_whatever_passwords_they_get():
+    cluster = with_passwords("a", "b", "c")
+    crash_all(cluster.hosts)
+    start_all(cluster.hosts)
+    assert_whole(cluster, cluster.hosts)
+    assert not meet(cluster, add(cluster), cluster.hosts[0])
+    for host in cluster.hosts[:3]:
+        restart(host, protected_mode="yes", **login(""))
+        assert_whole(cluster, cluster.hosts[:3])
+
+
+def test_a_member_that_missed_a_rotation_returns_but_its_password_admits_no_other_node():
+    cluster = created("old")
+    first, second, away = cluster.hosts
+    away.crash()
+    for host in (first, second):
+        assert call(cluster, host, "old", "CONFIG SET requirepass new") == b"OK"
+    away.start()
+    assert_whole(cluster, cluster.hosts)
+    assert not meet(cluster, add(cluster), first, "old")
+
+
+def test_a_peer_that_is_no_member_is_shut_out_when_its_password_is_retired():
+    cluster = created("old")
+    member, guest = cluster.hosts[0], add(cluster)
+
+    def is_heard():
+        received = member.node.cluster.bus.stats.kind_bytes_received
+        before = received[FailureReports.kind]
+        guest.node.cluster.bus.send(
+            Address(member.host, PORT + 10000), FailureReports(guest.node_id, 1, 0, 0, ())
+        )
+        cluster.run(300)
+        return received[FailureReports.kind] > before
+
+    assert [is_heard(), is_heard()] == [True, True]
+    call(cluster, member, "old", "CONFIG SET requirepass new")
+    cluster.run(200)
+    assert [is_heard(), is_heard()] == [False, False]
+
+
+def test_a_forgotten_member_needs_the_password_again():
+    cluster = with_passwords("a", "a", "b")
+    first, second, removed = cluster.hosts
+    for host in (first, second):
+        assert call(cluster, host, "a", f"CLUSTER FORGET {removed.node_id}") == b"OK"
+    cluster.run(3000)
+    assert list(first.core.member_keys.by_id) == [second.node_id]
+    assert logged(removed, "refuses this node")
+
+
+@pytest.mark.parametrize("password", ["pw", "other"])
+def test_a_member_that_has_lost_its_key_needs_the_password(password):
+    cluster = created()
+    first, _, host = cluster.hosts
+    host.disk.contents["nodes.conf.key"] = b"damaged"
+    restart(host, **login(password))
+    cluster.run(4000)
+    assert logged(host, "Replacing nodes.conf.key")
+    assert first.core.peers[host.node_id].reachable == (password == "pw")
+
+
+def test_protected_mode_refuses_other_hosts_and_says_so():
+    cluster = Cluster(1, 1, **FAST)
+    protected = add(cluster, protected_mode="yes")
+    assert not meet(cluster, cluster.hosts[0], protected)
+    assert logged(cluster.hosts[0], "because it is in protected mode") == 1
+    assert logged(protected, "this node is in protected mode") == 1
+
+
+@pytest.fixture
+def old_ids(monkeypatch):
+    """The ids of the nodes that act as release 1.4: they neither offer nor close the bus."""
+    ids = set()
+    tick, init = BusAdmission.tick, core_module.Core.__init__
+
+    def start(core, *args, **kwargs):
+        init(core, *args, **kwargs)
+        if core.me.node_id in ids:
+            core.me.capabilities = ALL_CAPABILITIES & ~CLOSED_BUS
+
+    monkeypatch.setattr(BusAdmission, "tick", lambda self: self._core.me.node_id in ids or tick(self))
+    monkeypatch.setattr(core_module.Core, "__init__", start)
+    return ids
+
+
+def downgrade(cluster, old_ids):
+    crash_all(cluster.hosts)
+    for host in cluster.hosts:
+        old_ids.add(host.node_id)
+        files = host.disk.contents
+        files["nodes.conf"] = re.sub(rb" busKeys \S+", b"", files["nodes.conf"])
+        for name in ("nodes.conf.key", "nodes.conf.recent"):
+            files.pop(name, None)
+    start_all(cluster.hosts)
+    assert_whole(cluster, cluster.hosts)
+
+
+def closed(hosts):
+    return [host.core.member_keys.is_closed for host in hosts]
+
+
+def test_a_cluster_of_1_4_is_closed_after_its_last_upgrade_even_if_its_passwords_differ(old_ids):
+    cluster = with_passwords("a", "b", "c")
+    downgrade(cluster, old_ids)
+    for host in cluster.hosts:
+        assert closed(cluster.hosts) == [False] * 3
+        assert takes_plaintext(cluster, host, "f" * 40)
+        old_ids.remove(host.node_id)
+        restart(host)
+        assert_whole(cluster, cluster.hosts)
+    assert not any(logged(host, "FAIL") for host in cluster.hosts[1:])
+    crash_all(cluster.hosts)
+    start_all(cluster.hosts)
+    assert closed(cluster.hosts) == [True] * 3
+    assert not any(takes_plaintext(cluster, host, "f" * 40) for host in cluster.hosts)
+    assert all(all(host.core.member_keys.by_id.values()) for host in cluster.hosts)
+    assert_whole(cluster, cluster.hosts)
+
+
+def test_a_new_node_joins_a_cluster_of_1_4(old_ids):
+    cluster = created()
+    downgrade(cluster, old_ids)
+    assert meet(cluster, add(cluster), cluster.hosts[0], "pw")
+    assert_whole(cluster, cluster.hosts)
+    assert closed(cluster.hosts) == [False] * 4
+
+
+def test_a_node_with_slots_never_falls_back_to_plaintext(old_ids):
+    cluster = created()
+    downgrade(cluster, old_ids)
+    call(cluster, host := add(cluster), "pw", "CLUSTER ADDSLOTS 0")
+    assert not meet(cluster, host, cluster.hosts[0], "pw")
+
+
+def test_nodes_without_disks_upgrade_a_cluster_of_1_4(old_ids):
+    cluster = stable_cluster(6, 1, cluster_replace_after_ms="2000", **login("pw"))
+    downgrade(cluster, old_ids)
+    for host in cluster.hosts:
+        host.crash()
+        host.disk.contents.clear()
+        host.start()
+        cluster.until(lambda host=host: len(host.core.members.others) == 5 and host.core.is_ok, 60_000)
+        wait_stable(cluster)
+    assert_whole(cluster, cluster.hosts)
+    assert closed(cluster.hosts) == [True] * 6
