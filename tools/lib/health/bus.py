@@ -28,7 +28,7 @@ OPEN_BUS = Kind(
     "open-bus",
     Severity.WARNING,
     "A password protects the client ports, but nothing protects the cluster bus",
-    "Set `cluster-secret`; docs/security.md shows how to do that without downtime",
+    "Upgrade every node from release 1.4, and start or remove those that are down; or set `cluster-secret`",
 )
 
 
@@ -49,7 +49,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     # Nodes whose bus settings differ cannot communicate, so one answer is enough.
     if _has_open_bus(report.best):
         text = (
-            "The cluster has a password, but neither cluster-secret nor tls-cluster. Any host that reaches a "
+            "The cluster has a password, but still the open bus of release 1.4. Any host that reaches a "
             "bus port can forge messages, and so obtain the data and passwords"
         )
         yield OPEN_BUS.found((), text)
@@ -75,4 +75,5 @@ def _is_stranded(report: ClusterReport, primary: MemberStatus) -> bool:
 def _has_open_bus(node: NodeReport) -> bool:
     users = node.settings.values.get(USER) if node.settings else None
     is_unprotected = node.directive("cluster-secret") == "" and node.directive("tls-cluster") == "no"
-    return is_unprotected and users is not None and not is_open(users.get("default"))
+    is_closed = "cluster_bus_closed" in node.fields
+    return is_unprotected and not is_closed and users is not None and not is_open(users.get("default"))
