@@ -32,9 +32,9 @@ GUESTS_MAX: Final = 4096
 
 
 class BusAdmission:
-    """The `Admission` protocol documents the methods that the bus calls. Those of a handshake leave changes of
-    the core to tick(), because the bus may be polled during a slow command.
-    `settle` carries out the effects of such a change.
+    """The `Admission` protocol documents the methods that the bus calls. Those of a handshake leave changes
+    of the core to tick(), because the bus may be polled during a slow command. `settle` carries out the
+    effects of such a change.
     """
 
     def __init__(

@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.protocol.gossip.envelope import RELAY_LINK
 from tests.cluster.node.simulated import restart
 from tests.cluster.node.standalone.clients import BUS, Client
@@ -34,9 +35,20 @@ def test_only_one_founder_needs_the_port():
     assert OnePort().plain().call("EXISTS", "a", "b", "c") == 0
 
 
-@pytest.mark.parametrize("has_tunnel", [False, True])
-def test_an_entry_node_must_know_a_password_of_the_owner(has_tunnel):
+def test_an_entry_node_without_a_password_gives_no_access_to_an_owner_with_one():
     cluster = Routed()
+    cluster.shards[1].call("CONFIG", "SET", "requirepass", "theirs")
+    (reply,) = ask(cluster.plain(), f"INCR {cluster.shard_keys()[1]}")
+    assert b"needs a password on the key's node" in reply
+
+
+@pytest.mark.parametrize("has_tunnel", [False, True])
+def test_on_an_open_bus_an_entry_node_must_know_a_password_of_the_owner(has_tunnel, monkeypatch):
+    cluster = Routed()
+    monkeypatch.setattr(BusAdmission, "_are_all_upgraded", lambda _self: False)
+    for host in cluster.hosts:
+        host.core.member_keys.open()
+        host.node.cluster.bus.set_secrets((), by_tls=False)
     (entry, owner, _), key = cluster.shards, cluster.shard_keys()[1]
     if has_tunnel:
         assert cluster.plain().call("GET", key) is None
