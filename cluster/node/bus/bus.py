@@ -137,6 +137,8 @@ class Bus:
         self._incoming: dict[IncomingLink, None] = {}
         self._handshaking: dict[IncomingLink, None] = {}
         world.expendable.append(self._handshaking)
+        self._quiet_until_ms = 0
+        """Just after the bus has closed, the members' last plaintext is no sign of a wrong setting."""
         self._mismatched: set[tuple[str, int]] = set()
         self._mismatched_since_ms = world.now_ms()
         self._notices = 0
@@ -200,6 +202,8 @@ class Bus:
         uses_keys = not secrets and self.admission is not None and self.admission.is_closed
         if uses_keys and self._uses_keys:
             return
+        if uses_keys and self.keyring is None and self._listeners:
+            self._quiet_until_ms = self.now_ms() + HANDSHAKE_TIMEOUT_MS
         if uses_keys or self._uses_keys:
             self.keyring = None
             self._plaintext_until_ms.clear()
@@ -511,6 +515,8 @@ class Bus:
 
     def secret_mismatch(self, source: Address) -> None:
         self.stats.unauthenticated += 1
+        if self.now_ms() < self._quiet_until_ms:
+            return
         if source[:2] in self._mismatched or len(self._mismatched) >= MISMATCHES_MAX:
             return
         self._mismatched.add(source[:2])

@@ -220,6 +220,8 @@ def test_a_cluster_of_1_4_is_closed_after_its_last_upgrade_even_if_its_passwords
         restart(host)
         assert_whole(cluster, cluster.hosts)
     assert not any(logged(host, "FAIL") for host in cluster.hosts[1:])
+    assert not any(takes_plaintext(cluster, host, "f" * 40) for host in cluster.hosts)
+    assert not any(logged(host, "unlike this node") for host in cluster.hosts)
     crash_all(cluster.hosts)
     start_all(cluster.hosts)
     assert closed(cluster.hosts) == [True] * 3
