@@ -96,9 +96,11 @@ ADMITTED: Final = b"STARLNGA"
 NEEDS_PASSWORD: Final = b"STARLNGP"
 NOT_LOCAL: Final = b"STARLNGL"
 """The node is in protected mode."""
+NEEDS_TLS: Final = b"STARLNGT"
+"""Only client certificates protect the node, and its bus cannot check them."""
 NOT_YET: Final = b"STARLNGW"
 """The node cannot tell yet which passwords are valid."""
-REFUSALS: Final = (NEEDS_PASSWORD, NOT_LOCAL, NOT_YET)
+REFUSALS: Final = (NEEDS_PASSWORD, NOT_LOCAL, NEEDS_TLS, NOT_YET)
 
 ENCRYPTED_DATAGRAM: Final = b"SE"
 UNKNOWN_KEY: Final = b"SF"

@@ -26,7 +26,14 @@ from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip.capabilities import CLOSED_BUS
-from starling.protocol.gossip.envelope import ADMITTED, NEEDS_PASSWORD, NOT_LOCAL, NOT_YET, identity_of
+from starling.protocol.gossip.envelope import (
+    ADMITTED,
+    NEEDS_PASSWORD,
+    NEEDS_TLS,
+    NOT_LOCAL,
+    NOT_YET,
+    identity_of,
+)
 
 GUESTS_MAX: Final = 4096
 
@@ -109,6 +116,8 @@ class BusAdmission:
             return ADMITTED
         if valid or not any(user.is_open for user in self._server.users):
             return NEEDS_PASSWORD
+        if not self._server.options.port and self._server.options.tls_auth_clients == "yes":
+            return NEEDS_TLS
         return NOT_LOCAL if self._server.is_protected() and not is_local((applicant.host, 1)) else ADMITTED
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:

@@ -256,3 +256,11 @@ def test_nodes_without_disks_upgrade_a_cluster_of_1_4(old_ids):
         wait_stable(cluster)
     assert_whole(cluster, cluster.hosts)
     assert closed(cluster.hosts) == [True] * 6
+
+
+def test_a_node_that_only_client_certificates_protect_admits_no_new_node():
+    cluster = Cluster(1, 2, **FAST)
+    options = cluster.hosts[1].node.server.options
+    options.port, options.tls_port = 0, PORT
+    assert not meet(cluster, *cluster.hosts)
+    assert logged(cluster.hosts[0], "because it requires certificates. Set tls-cluster yes") == 1
