@@ -17,8 +17,6 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
 
-WARNING = "neither cluster-secret nor tls-cluster"
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
@@ -51,10 +49,9 @@ def test_a_node_without_the_password_gets_and_changes_nothing(cluster, start):
     assert [accepted(each) for each in cluster.running_ports()] == [[OLD]] * 3
 
 
-def test_the_guide_ends_the_warning_without_downtime(cluster):
+def test_the_guide_adds_a_secret_without_downtime(cluster):
     roles = cluster.wait_for_roles()
-    assert [log.count(WARNING) for log in logs(cluster)] == [1] * 3
-    assert WARNING in cluster.starling("check", cluster.address, "-a", OLD)
+    assert "open-bus" not in cluster.starling("check", cluster.address, "-a", OLD)
     steps = guide_section("Adding the secret to a running cluster").replace("SECRET", "s" * 32)
     with writer(cluster, roles[1][0], OLD) as client:
         for line in re.findall("^starling (.*)", steps, re.MULTILINE):
@@ -62,4 +59,6 @@ def test_the_guide_ends_the_warning_without_downtime(cluster):
             assert main(shlex.split(line.replace("HOST:PORT", f"-a {OLD} {cluster.address}"), True)) == 0
         client.wait_for_writes(10)
     assert (client.errors, client.lost(), cluster.wait_for_roles()) == ([], [], roles)
-    assert WARNING not in cluster.starling("check", cluster.address, "-a", OLD)
+    assert {cluster.client(port).call("CONFIG", "GET", "cluster-secret")[1] for port in cluster.ports} == {
+        b"s" * 32
+    }

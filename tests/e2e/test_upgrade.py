@@ -7,6 +7,7 @@ import os
 import re
 import time
 from collections import Counter
+from functools import partial
 from contextlib import closing, suppress
 from functools import partial
 from itertools import pairwise
@@ -71,6 +72,29 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
     assert failures(cluster) == while_stopped
     for port in cluster.ports:
         cluster.check_bus(port)
+
+
+@pytest.mark.parametrize("cluster", [{"requirepass": "pw", "masterauth": "pw"}], indirect=True)
+def test_a_cluster_with_only_a_password_closes_its_bus_after_the_last_upgrade(cluster, monkeypatch):
+    monkeypatch.setenv("REDISCLI_AUTH", "pw")
+    cluster.redis, cluster.redis_to = (
+        partial(each, password="pw") for each in (cluster.redis, cluster.redis_to)
+    )
+
+    def closed():
+        return ["cluster_bus_closed" in cluster.info(port) for port in cluster.ports]
+
+    with Appender(cluster) as writer:
+        for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
+            assert not any(closed())
+            cluster.replace(port, upgrade=True)
+            writer.wait_for_writes()
+        until("the bus to close", lambda: all(closed()))
+        writer.wait_for_writes()
+        cluster.replace(cluster.ports[0], upgrade=True)
+    assert (writer.errors, writer.lost()) == ([], [])
+    assert "open-bus" not in cluster.starling("check", cluster.address)
+    cluster.check_publish(*cluster.ports[:2])
 
 
 @pytest.mark.timeout(900)

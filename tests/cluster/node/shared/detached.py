@@ -215,7 +215,7 @@ class Detached(Operator, DetachedSharing):
         host.start()
         known = set(host.node.passwords.known())
         host.crash()  # It is no member, so it must not get the shared state.
-        accepted = [each.node.passwords.accepted() for each in self.alive()]
+        accepted = [each.node.passwords.valid() for each in self.alive()]
         return any(not each or known.intersection(each) for each in accepted)
 
 

@@ -16,7 +16,7 @@ def add_host(cluster):
 
 @pytest.mark.parametrize("is_first_change", [False, True])
 def test_a_restarted_node_never_accepts_a_deleted_user(cluster, is_first_change):
-    cluster.use_acl_file(b"user app on >pw +@all\n")
+    cluster.use_acl_file(b"user app on >pw +@read\n")
     if not is_first_change:
         cluster.share("CONFIG", "SET", "hz", 20)
     miss(cluster, "ACL", "DELUSER", "app")

@@ -128,18 +128,15 @@ def test_the_rules_of_each_shard_apply(rules):
         shards.hosts[2].call("ACL", "SETUSER", "ann", *rules)
 
 
-def test_a_member_without_the_password_finds_nothing():
+def test_members_search_together_although_their_passwords_differ():
     shards = Shards()
-    config_set(shards.hosts, "requirepass", "right")
-    new_node = shards.join()
-    config_set([new_node], "requirepass", "wrong")
-    for host, password in ((new_node, "wrong"), (shards.hosts[1], "right")):
+    expected = shards.hosts[0].call(*QUERY)
+    for host in shards.hosts:
+        config_set([host], "requirepass", host.host)
+    for host in shards.hosts:
         client = shards.client(host.host)
-        client.call("AUTH", password)
-        error = b"NOPERM This node knows no password of the primary 10.0.0."
-        assert is_error(client.call(*QUERY), error) == (host is new_node)
-    shards.run(3000)
-    assert not names(new_node)
+        client.call("AUTH", host.host)
+        assert client.call(*QUERY) == expected
 
 
 def test_streams_carry_nothing_else_without_standalone_port():
