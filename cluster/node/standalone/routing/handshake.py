@@ -1,7 +1,7 @@
 """Extends a tunnel's handshake by the entry node's id and its proofs of the passwords with which nodes join.
 
-An owner takes the entry node's word for who a client is. The relay key is not enough for that, because an
-open bus carries it in plaintext.
+An owner takes the entry node's word for who a client is. The open bus of release 1.4 carries the relay key in
+plaintext, so the proofs are needed until the bus has closed.
 """
 
 from __future__ import annotations
