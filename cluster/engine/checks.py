@@ -16,10 +16,10 @@ from starling.cluster.engine.unknown import unknown_subcommand
 from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
-from starling.cluster.server.selection import NO_DATABASE, is_selectable
+from starling.cluster.server.selection import NO_DATABASE, index_to_select
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
-from starling.cluster.spec.errors import LOADING
+from starling.cluster.spec.errors import LOADING, CommandError
 from starling.protocol.data_state import DAMAGED, DISCARDED, DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
@@ -179,10 +179,16 @@ def check_database(server: Server, request: Request) -> Reply:
     queued, because EXEC would go on after it.
     """
     session, entry = request.session, request.entry
-    if entry.name == "select" and session.queue is not None and not is_selectable(server, request.argv[1]):
-        return ErrorReply(b"ERR DB index is out of range")
+    if entry.name == "select" and session.queue is not None:
+        try:
+            index_to_select(session.context, request.argv[1])
+        except CommandError as error:
+            return error.reply
     if session.origin.has_database or "pubsub" in entry.flags:
         return PASS
+    for argv in session.queue or ():
+        if (spec := server.runner.lookup(argv)) is not None and spec.name.lower() == "select":
+            return PASS
     uses_data = entry.is_keyed or entry.runs_scripts or not entry.flags.isdisjoint(("readonly", "write"))
     return NO_DATABASE if uses_data or entry.spec.group == "search" or is_custom(entry.spec) else PASS
 

@@ -250,7 +250,7 @@ class CommandTable:
         self.hot: dict[bytes, CommandEntry] = {}
         """A lookup cache for the fast path, on which requests skip the pre-execution checks. A command is
         added on first use, under its uppercase and lowercase names. Protected commands (such as DEBUG) and
-        commands with subcommands are never added.
+        commands with subcommands are never added. Neither is SELECT, whose refusal the slow path records.
         """
         self._containers: dict[bytes, CommandEntry] = {}
         """The same for the commands that have subcommands."""
@@ -263,7 +263,8 @@ class CommandTable:
         entry = self._entries.get(name)
         if entry is None and name in self.specs:
             entry = self._entries[name] = self._entry(self.specs[name])
-            if not entry.subcommands and not entry.is_container and "protected" not in entry.flags:
+            is_checked = "protected" in entry.flags or entry.name == "select"
+            if not (entry.subcommands or entry.is_container or is_checked):
                 self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
             elif entry.subcommands:
                 self._containers[intern_name(name)] = self._containers[intern_name(name.upper())] = entry

@@ -36,7 +36,7 @@ from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
-from starling.cluster.server.selection import select_refused
+from starling.cluster.server.selection import note_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, Kind, Session
 from starling.cluster.session.waiters import Waiter
@@ -194,8 +194,8 @@ class Engine:
             self._server.pubsub.send_deferred()
         session.skips, session.skips_next = session.skips_next, False
         reply = self._run_checks(session, argv)
-        if type(reply) is ErrorReply and (session.last_command == "select" or argv[0].lower() == b"select"):
-            select_refused(session, argv)
+        if type(reply) is ErrorReply:
+            note_error(session, session.last_command, argv)
         if self._propagation.pending:  # The checks have found an expired key, and no command has run.
             self._propagation.flush(together=False)
         self.executor.ended_ns = self._clock.stopwatch_ns()

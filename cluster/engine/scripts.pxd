@@ -15,6 +15,7 @@ from starling.cluster.session.session cimport Session
 from starling.protocol.keyslot cimport key_slot
 
 cdef int _NO_KEYS, _SEVERAL_SLOTS
+cdef object _PLAIN_ORIGIN
 
 
 cdef bint _declares(frozenset flags, str flag) except -1

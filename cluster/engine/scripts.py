@@ -26,13 +26,15 @@ from starling.cluster.scripting.time_slices import YIELDED, TimeSlicer
 from starling.cluster.server.acl_errors import denied_in_script
 from starling.cluster.server.context import Context
 from starling.cluster.server.scripting import RunningScript, Scripting
+from starling.cluster.server.selection import note_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
+from starling.cluster.spec.client_origin import PLAIN_ORIGIN
 from starling.cluster.spec.errors import UNCERTAIN, CommandError
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
-_NO_KEYS, _SEVERAL_SLOTS = NO_KEYS, SEVERAL_SLOTS
+_NO_KEYS, _SEVERAL_SLOTS, _PLAIN_ORIGIN = NO_KEYS, SEVERAL_SLOTS, PLAIN_ORIGIN
 """C constants in the compiled build."""
 
 CALLS_PER_YIELD_CHECK = 64
@@ -335,7 +337,7 @@ class ScriptCalls:
         client, session = ctx.session, self._session
         session.id, session.tracking, session.no_touch = client.id, client.tracking, client.no_touch
         session.readonly, session.asking, session.kind = client.readonly, client.asking, client.kind
-        session.protocol = 2
+        session.protocol, session.origin = 2, _PLAIN_ORIGIN
         self._context.client = client
         self._context.select(ctx.db.index)
 
@@ -353,14 +355,18 @@ class ScriptCalls:
                 return ErrorReply(killed)
         entry = self._hot.get(argv[0]) or self._table.find(argv)
         message = UNKNOWN if entry is None else self._check_command(entry, argv)
+        reply: Reply
         if message is not None or entry is None:
-            error = ErrorReply(message or UNKNOWN)
+            reply = error = ErrorReply(message or UNKNOWN)
             if entry is not None:
                 entry.stats.rejected_calls += 1
             self._server.statistics.count_error(error)
-            return error
-        self._session.protocol = self.protocol
-        return self._executor.call_from_script(self._session, entry, argv)
+        else:
+            self._session.protocol = self.protocol
+            reply = self._executor.call_from_script(self._session, entry, argv)
+        if type(reply) is ErrorReply:
+            note_error(self._session, "" if entry is None else entry.name, argv)
+        return reply
 
     def _check_command(self, entry: CommandEntry, argv: list[bytes]) -> bytes | None:
         """Returns the error message if the script may not run this command, and None otherwise."""
@@ -376,6 +382,10 @@ class ScriptCalls:
         user = client.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             return denied_in_script(server, client, entry.spec, argv)
+        if self._session.origin is not _PLAIN_ORIGIN:  # The script has caught the refusal of a SELECT.
+            refusal = checks.check_database(server, Request(server, self._session, argv, entry, []))
+            if type(refusal) is ErrorReply:
+                return refusal
         assert running is not None  # only a running script can call commands
         if running.is_read_only and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."

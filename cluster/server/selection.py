@@ -1,4 +1,4 @@
-"""Which database a client may select, and what it may run after a SELECT was refused.
+"""Which databases a client may use, and what it may run after a SELECT was refused.
 
 Clients such as phpredis and ioredis go on after that refusal. Their FLUSHDB would then erase database 0.
 """
@@ -7,19 +7,64 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
+from starling.cluster.server.context import Context
+from starling.cluster.session.session import Kind, Session
+from starling.cluster.spec.errors import NOT_AN_INTEGER, CommandError
+from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.values.integers import parse_integer
 from starling.protocol.resp.types import ErrorReply
 
 NO_DATABASE: Final = ErrorReply(
     b"NODB This connection has no database, because its last SELECT was refused. Select one that is "
     b"available, such as 0"
 )
+_BEYOND_32_BITS: Final = "ERR value is out of range, value must between -2147483648 and 2147483647"
 
 
-def is_selectable(server: Server, index: bytes) -> bool:
-    count = 1 if server.is_sharded else len(server.databases)
-    return index.isdigit() and len(index) <= 10 and int(index) < count and index == b"%d" % int(index)
+def database_index(text: bytes, message: str = "") -> int:
+    """Parses a database index without checking that the database exists.
+
+    Raises CommandError(message). Without `message`, it uses Redis's errors for a non-integer and for a value
+    beyond 32 bits.
+    """
+    try:
+        index = parse_integer(text)
+    except ValueError:
+        raise CommandError(message or NOT_AN_INTEGER) from None
+    if not -(1 << 31) <= index < 1 << 31:
+        raise CommandError(message or _BEYOND_32_BITS)
+    return index
+
+
+def database(ctx: Context, index: int) -> Keyspace:
+    """Returns the database with this index. Raises CommandError if there is none."""
+    databases = ctx.server.databases
+    if not 0 <= index < len(databases):
+        raise CommandError("ERR DB index is out of range")
+    return databases[index]
+
+
+def use_other_database(ctx: Context, action: str) -> None:
+    """Counts an action that needs a database other than 0. Raises CommandError in a sharded cluster."""
+    _refuse_if_sharded(ctx, action)
+    if ctx.session.kind is not Kind.PRIMARY:
+        ctx.server.statistics.other_database_requests += 1
+
+
+def _refuse_if_sharded(ctx: Context, action: str) -> None:
+    if ctx.server.is_sharded:
+        remedy = ". Use database 0 with key prefixes, or an unsharded cluster"
+        is_routed = ctx.session.origin.is_standalone
+        raise CommandError(f"ERR {action} is not allowed in cluster mode{remedy if is_routed else ''}")
+
+
+def index_to_select(ctx: Context, text: bytes) -> int:
+    """Checks the argument of SELECT, and changes nothing. Raises CommandError."""
+    index = database_index(text)
+    if index != 0:
+        _refuse_if_sharded(ctx, "SELECT")
+    database(ctx, index)
+    return index
 
 
 def set_has_database(session: Session, *, has_database: bool) -> None:
@@ -28,6 +73,10 @@ def set_has_database(session: Session, *, has_database: bool) -> None:
         session.origin = session.origin._replace(has_database=has_database)
 
 
-def select_refused(session: Session, argv: list[bytes]) -> None:
-    """Many clients select database 0 on connecting, even if their user may not. That does no harm."""
-    set_has_database(session, has_database=argv[1:] == [b"%d" % session.database])
+def note_error(session: Session, name: str, argv: list[bytes]) -> None:
+    """Records the failure of a request if it is a SELECT, which `rename-command` may have renamed or removed.
+
+    Many clients select database 0 on connecting, even if their user may not. That does no harm.
+    """
+    if name == "select" or argv[0].lower() == b"select":
+        set_has_database(session, has_database=argv[1:] == [b"%d" % session.database])

@@ -6,10 +6,9 @@ from typing import Final
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.clients.management import validate_printable
-from starling.cluster.commands.keys.generic import database, database_index, use_other_database
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
-from starling.cluster.server.selection import set_has_database
+from starling.cluster.server.selection import index_to_select, set_has_database, use_other_database
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -54,14 +53,9 @@ def echo(_ctx: Context, message: bytes) -> Reply:
 @command("SELECT", "index:integer", group="connection", since="1.0.0", flags="LOADING STALE FAST ALLOW_BUSY")
 def select(ctx: Context, index: bytes) -> Reply:
     """Switches the connection to another database."""
-    try:
-        number = database_index(index)
-        if number != 0:
-            use_other_database(ctx, "SELECT")
-        database(ctx, number)
-    except CommandError:
-        set_has_database(ctx.session, has_database=False)
-        raise
+    number = index_to_select(ctx, index)
+    if number != 0:
+        use_other_database(ctx, "SELECT")
     ctx.select(number)
     set_has_database(ctx.session, has_database=True)
     return OK

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from starling.cluster.commands.arguments import check_flush_mode
-from starling.cluster.commands.keys.generic import database, database_index, use_other_database
 from starling.cluster.commands.keys.listing import EVERY_SHARD
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import drop_after_flush
+from starling.cluster.server.selection import database, database_index, use_other_database
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX

@@ -1,8 +1,8 @@
 cimport cython
 
-from starling.cluster.commands.arguments cimport integer
 from starling.cluster.commands.tokens cimport is_option
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.selection cimport database, database_index
 from starling.cluster.store.key_entry cimport KeyEntry, expiry_of, string_size, value_in
 from starling.cluster.store.keyspace cimport Keyspace
 from starling.cluster.store.values.types cimport type_name
@@ -12,8 +12,6 @@ cdef dict _TYPE_REPLIES
 
 cpdef KeyEntry lookup_no_touch(Context ctx, bytes key, bint notifies=*)
 cpdef bytes type_of(KeyEntry entry)
-cpdef object database_index(object text, str message=*)
-cpdef Keyspace database(Context ctx, object index)
 @cython.locals(removed=Py_ssize_t)
 cdef object _delete(Context ctx, tuple keys)
 @cython.locals(found=Py_ssize_t)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import is_option
 from starling.cluster.server.context import Context
-from starling.cluster.session.session import Kind
+from starling.cluster.server.selection import database, database_index, use_other_database
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX, CommandError
+from starling.cluster.spec.errors import NO_SUCH_KEY, SYNTAX, CommandError
 from starling.cluster.store.key_entry import INITIAL_FREQUENCY, KeyEntry, expiry_of, string_size, value_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
@@ -17,8 +16,6 @@ from starling.cluster.store.values.types import TYPE_NAMES, Value, type_name
 from starling.protocol.resp.types import OK, Reply, Status
 
 SAME_OBJECT = "ERR source and destination objects are the same"
-DB_OUT_OF_RANGE = "ERR DB index is out of range"
-INDEX_OUT_OF_RANGE = "ERR value is out of range, value must between -2147483648 and 2147483647"
 
 EACH_SHARD = ("request_policy:multi_shard", "response_policy:agg_sum")
 
@@ -43,36 +40,6 @@ def lookup_no_touch(ctx: Context, key: bytes, notifies: bool = True) -> KeyEntry
 def type_of(entry: KeyEntry) -> bytes:
     """Returns the name that TYPE reports for a key, without copying a string value."""
     return b"string" if string_size(entry) >= 0 else type_name(value_in(entry))
-
-
-def database_index(text: bytes, message: str = "") -> int:
-    """Parses a database index without checking that the database exists.
-
-    Raises CommandError(message). Without `message`, it uses Redis's errors for a non-integer and for a value
-    beyond 32 bits.
-    """
-    index = integer(text, message or NOT_AN_INTEGER)
-    if not -(1 << 31) <= index < 1 << 31:
-        raise CommandError(message or INDEX_OUT_OF_RANGE)
-    return index
-
-
-def database(ctx: Context, index: int) -> Keyspace:
-    """Returns the database with this index. Raises CommandError if there is none."""
-    databases = ctx.server.databases
-    if not 0 <= index < len(databases):
-        raise CommandError(DB_OUT_OF_RANGE)
-    return databases[index]
-
-
-def use_other_database(ctx: Context, action: str) -> None:
-    """Counts an action that needs a database other than 0. Raises CommandError in a sharded cluster."""
-    if ctx.server.is_sharded:
-        remedy = ". Use database 0 with key prefixes, or an unsharded cluster"
-        is_routed = ctx.session.origin.is_standalone
-        raise CommandError(f"ERR {action} is not allowed in cluster mode{remedy if is_routed else ''}")
-    if ctx.session.kind is not Kind.PRIMARY:
-        ctx.server.statistics.other_database_requests += 1
 
 
 @command(

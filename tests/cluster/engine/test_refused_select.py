@@ -43,3 +43,21 @@ def test_a_user_without_select_keeps_the_database_only_if_it_asks_for_that(call)
 def test_a_select_that_a_script_catches_does_not_affect_its_client(call):
     assert call("EVAL redis.pcall('SELECT',99)return(1) 0") == 1
     assert call("GET job") == b"1"
+
+
+@pytest.mark.parametrize("select", ["'SELECT',99", "'SELECT','cache'", "'SELECT'"])
+def test_a_script_that_catches_a_refused_select_has_no_database(call, select):
+    assert call(f"EVAL redis.pcall({select})return(redis.call('FLUSHDB')) 0").startswith(b"NODB ")
+    assert call("EVAL return(redis.call('GET','job')) 0") == b"1"
+    assert call(f"EVAL redis.pcall({select})redis.call('SELECT',0)return(redis.call('GET','job')) 0") == b"1"
+
+
+def test_a_transaction_can_select_the_database_that_it_uses(call):
+    call("SELECT 99")
+    replies = [call(line) for line in ("MULTI", "SELECT 0", "GET job", "EXEC", "GET job")]
+    assert replies[-2:] == [[b"OK", b"1"], b"1"]
+
+
+def test_a_transaction_refuses_a_select_with_the_error_of_select(call):
+    error = call("SELECT cache")
+    assert [call("MULTI"), call("SELECT cache")] == [b"OK", error]

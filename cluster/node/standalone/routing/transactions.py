@@ -25,6 +25,7 @@ from starling.cluster.node.standalone.routing.request import (
 from starling.cluster.node.standalone.routing.scripts import BY_SHA, Sources, attach_script, fetch
 from starling.cluster.node.standalone.routing.splitting import merge, split
 from starling.cluster.node.standalone.routing.survey import Survey
+from starling.cluster.server.selection import set_has_database
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.protocol.resp.reply_scanner import split_array
 from starling.protocol.resp.types import NULL_ARRAY
@@ -78,6 +79,9 @@ class Transactions:
         self._server.watches.forget(self._session)
         reply = yield from self._execute(argv, queue, sources)
         self.release_watches()
+        has_run = not is_error(reply) and reply != to_pieces(NULL_ARRAY, self._session.protocol)
+        if has_run and any(entry.name == "select" for entry, _ in queue):
+            set_has_database(self._session, has_database=True)  # SELECT itself ran on another node.
         return reply
 
     def _execute(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
