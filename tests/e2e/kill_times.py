@@ -137,7 +137,8 @@ class _Transactions:
             if self.writable_s or self.is_stopped:
                 return
             try:
-                self._client.call_all([("MULTI",), *(("SADD", key, number) for key in self.keys), ("EXEC",)])
+                # In lower case, a failed EXEC gets one error, which the client raises.
+                self._client.call_all([("MULTI",), *(("SADD", key, number) for key in self.keys), ("exec",)])
             except UnreachableError:
                 self.closed_s = self.closed_s or time.monotonic()
             except ServerError as error:
