@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.context import Context
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import UNCERTAIN, CommandError
 from starling.cluster.store.key_effects import is_empty, replacement_command
 from starling.cluster.store.key_entry import expiry_of, value_in
 from starling.protocol.resp.types import ErrorReply
 
-OUT_OF_MEMORY = ErrorReply(b"ERR out of memory: the node could not allocate what the command needs")
+OUT_OF_MEMORY = ErrorReply(UNCERTAIN + b"out of memory: the node could not allocate what the command needs")
 _ALLOCATE_FIRST = ("string", "bitmap")
 """The command groups that allocate before they change a key, and report each change at once."""
 

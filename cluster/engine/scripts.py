@@ -30,7 +30,7 @@ from starling.cluster.server.selection import note_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN
-from starling.cluster.spec.errors import UNCERTAIN, CommandError
+from starling.cluster.spec.errors import ABORTED, UNCERTAIN, CommandError
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -45,16 +45,16 @@ counts as only a few Lua instructions but may take long, so checking every N ins
 STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 _LEVELS = ("debug", "verbose", "notice", "warning", "nothing")
 _LEVEL_NUMBERS = {name: number for number, name in enumerate(_LEVELS)}
-_REDIRECTS = {
+_OUTAGES = {
     DOWN_FOR_WRITES.encode(): (
-        b"ERR Script attempted to execute a write command while the cluster is down and readonly"
+        b"Script attempted to execute a write command while the cluster is down and readonly"
     ),
-    DOWN.encode(): b"ERR Script attempted to execute a command while the cluster is down",
+    DOWN.encode(): b"Script attempted to execute a command while the cluster is down",
 }
-_NOT_LOCAL = b"ERR Script attempted to access a non local key in a cluster node"
+_NOT_LOCAL = b"Script attempted to access a non local key in a cluster node"
 _CONNECTED = ("monitor", "sync", "psync", "replconf", "shutdown", "reset", "client|tracking")
 _LOAD_NS_MAX = 500_000_000
-_ABANDONED = b"ABORTED Script aborted and its writes discarded, because this primary has been replaced"
+_ABANDONED = ABORTED + b"Script aborted and its writes discarded, because this primary has been replaced"
 _REPLACED = UNCERTAIN + b"This primary was replaced while the script ran, so its writes may be lost"
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
@@ -64,6 +64,13 @@ def _is_self_contained(entry: CommandEntry) -> bool:
     The others need a real connection, or would enter the Lua runtime while it is running.
     """
     return entry.spec.group not in ("scripting", "transactions", "pubsub") and entry.name not in _CONNECTED
+
+
+def _interruption(running: RunningScript, reason: bytes) -> bytes:
+    """Returns the error for a passing obstacle. Cluster clients would resend after CLUSTERDOWN or TRYAGAIN,
+    and so repeat the script's earlier writes.
+    """
+    return (UNCERTAIN if running.has_written else ABORTED) + reason
 
 
 def _declares(flags: frozenset[str] | None, flag: str) -> bool:
@@ -396,11 +403,12 @@ class ScriptCalls:
                 return message
             if server.near_limit and entry.is_denyoom:
                 server.memory.wrote(argv)
-        if entry.writes:
-            if running.killed is not None:  # The script has caught the error, and will be stopped midway.
-                return running.killed
+        if entry.writes and running.killed is not None:
+            return running.killed  # The script has caught the error, and will be stopped midway.
+        message = self._check_slot(entry, argv, running)
+        if entry.writes and message is None:
             running.has_written = True
-        return self._check_slot(entry, argv, running)
+        return message
 
     def _check_server_state(self, request: Request, running: RunningScript) -> bytes | None:
         """Returns an error message if the node's state forbids a script to run this command, and None
@@ -412,7 +420,7 @@ class ScriptCalls:
         """
         view = self._view
         if (view is None or view.is_stale) and checks.check_stale_replica(self._server, request) is not None:
-            return b"ERR Can not execute the command on a stale replica"
+            return _interruption(running, b"Can not execute the command on a stale replica")
         if self._replication.data.is_stale:  # A script may read keys that it has not declared.
             refusal = checks.check_has_data(self._server, request)
             if type(refusal) is ErrorReply:
@@ -450,7 +458,9 @@ class ScriptCalls:
             request, view = Request(server, self._session, argv, entry, []), self._view
             message = checks.check_slot(server, request)
             if type(message) is ErrorReply and (view is None or not view.serves_open_slot(slot, request)):
-                return _REDIRECTS.get(message, _NOT_LOCAL)
+                if message.startswith((b"MOVED ", b"CROSSSLOT ")):
+                    return b"ERR " + _NOT_LOCAL
+                return _interruption(running, _OUTAGES.get(message, _NOT_LOCAL))
         if running.may_cross_slots or slot == running.slot:
             return None
         if running.slot >= 0:

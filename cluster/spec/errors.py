@@ -34,3 +34,5 @@ UNCERTAIN = b"UNCERTAIN "
 """The code of an error for a write that may have been applied. Clients raise a code that they do not know,
 and do not resend. phpredis only returns false for ERR, and some clients resend after MASTERDOWN or LOADING.
 """
+ABORTED = b"ABORTED "
+"""Likewise, the code for a request that was interrupted before it changed anything."""

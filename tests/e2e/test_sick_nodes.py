@@ -33,7 +33,7 @@ def await_sync(cluster, port):
 def test_a_stuck_script_leaves_no_trace_and_its_node_returns_as_a_replica(cluster):
     primary, (relay, _) = cluster.wait_for_roles()
     cluster.plain_call(relay, "SET", "before", 1)
-    with pytest.raises(ServerError, match="killed after cluster-script-timeout-ms"):
+    with pytest.raises(ServerError, match="ABORTED Script killed after cluster-script-timeout-ms"):
         cluster.plain_call(relay, "EVAL", "while true do end", 0)
     assert cluster.wait_for_roles()[0] == primary
 

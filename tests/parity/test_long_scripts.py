@@ -37,7 +37,13 @@ def begin(server: ServerProcess, other: Connection, *argv: str) -> None:
     until("the script to be long", lambda: server.do("PING").startswith(b"-BUSY"))
 
 
-def test_a_script_is_killed(server: ServerProcess, other: Connection) -> None:
+@pytest.fixture
+def code(request: pytest.FixtureRequest) -> bytes:
+    """The error code of a killed script. phpredis would not raise that of Redis."""
+    return b"-ABORTED" if request.node.callspec.params["make"] == "starling" else b"-ERR"
+
+
+def test_a_script_is_killed(server: ServerProcess, other: Connection, code: bytes) -> None:
     begin(server, other, "EVAL", "while true do end", "0")
     for request in (["GET", "a"], ["INFO"], ["EVAL", "return 1", "0"], ["FUNCTION", "STATS"], ["SHUTDOWN"]):
         assert server.do(*request) == BUSY % b"SCRIPT"
@@ -46,7 +52,7 @@ def test_a_script_is_killed(server: ServerProcess, other: Connection) -> None:
     assert server.do("GET", "a") == BUSY % b"SCRIPT"
     assert server.do("DISCARD") == b"+OK\r\n"
     assert server.do("SCRIPT", "KILL") == b"+OK\r\n"
-    killed = b"-ERR Script killed by user with SCRIPT KILL... script: %b, on @user_script:1.\r\n"
+    killed = code + b" Script killed by user with SCRIPT KILL... script: %b, on @user_script:1.\r\n"
     assert other.next_reply() == killed % b"694a5fe1ddb97a4c6a1bf299d9537c7d3d0f84e7"
     assert server.do("SCRIPT", "KILL") == NOT_BUSY
     assert other.raw("PING") == b"+PONG\r\n"
@@ -102,13 +108,15 @@ def test_other_requests_wait_until_the_script_ends(server: ServerProcess, other:
     assert [other.next_reply(), other.next_reply()] == [b":2\r\n", b"$1\r\n2\r\n"]
 
 
-def test_a_transaction_continues_after_its_script_is_killed(server: ServerProcess, other: Connection) -> None:
+def test_a_transaction_continues_after_its_script_is_killed(
+    server: ServerProcess, other: Connection, code: bytes
+) -> None:
     for argv in (["MULTI"], ["SET", "a", "1"], ["EVAL", "while true do end", "0"], ["INCR", "a"]):
         other.raw(*argv)
     begin(server, other, "EXEC")
     server.do("SCRIPT", "KILL")
     reply = other.next_reply()
-    assert reply.startswith(b"*3\r\n+OK\r\n-ERR Script killed by user")
+    assert reply.startswith(b"*3\r\n+OK\r\n%b Script killed by user" % code)
     assert reply.endswith(b":2\r\n")
 
 

@@ -11,10 +11,10 @@ from starling.cluster.commands.scripting.evaluation import load_script
 from starling.cluster.server.context import Context
 from starling.cluster.server.scripting import busy_error
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import ABORTED, CommandError
 from starling.protocol.resp.types import OK, Reply
 
-KILLED = b"ERR Script killed by user with SCRIPT KILL..."
+KILLED = ABORTED + b"Script killed by user with SCRIPT KILL..."
 ON_ALL_SHARDS = ("request_policy:all_shards", "response_policy:all_succeeded")
 ON_ANY_SHARD = ("request_policy:all_shards", "response_policy:one_succeeded")
 

@@ -13,7 +13,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.session.acl.selector import ANY, READ
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import ABORTED, CommandError
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 
 NO_PERMISSION: Final = "NOPERM User does not have the required permissions to query the index"
-DROPPED: Final = "ERR The index was dropped or replaced while the query ran"
+DROPPED: Final = ABORTED + b"The index was dropped or replaced while the query ran"
 
 search_command = partial(command, group="search", since="8.0.0")
 

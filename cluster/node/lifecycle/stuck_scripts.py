@@ -15,6 +15,7 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.replication.primary import WAIT_BGSAVE, Replica
 from starling.cluster.server.server import Server
+from starling.cluster.spec.errors import ABORTED
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.position import Position, Relation, relation
@@ -24,7 +25,7 @@ FORK_WAIT_MS = 3000
 HAND_OVER_MS = 1000
 """A hand-over that has not begun after this time lacks a replica."""
 
-_KILLED = b"ERR Script killed after cluster-script-timeout-ms"
+_KILLED = ABORTED + b"Script killed after cluster-script-timeout-ms"
 _PAUSE = "full-sync"
 _COMMANDS_EXAMINED, _KEYS_LOGGED = 1000, 20
 

@@ -34,7 +34,7 @@ def pair():
 def test_a_string_that_cannot_grow_is_unchanged(pair, key, request_text):
     before = content(pair.primary), pair.call("OBJECT", "ENCODING", key)
     pair.call("WATCH", key)
-    assert pair.call(*request_text.replace("KEY", key).split()).startswith(b"ERR out of memory")
+    assert pair.call(*request_text.replace("KEY", key).split()).startswith(b"UNCERTAIN out of memory")
     assert (content(pair.primary), pair.call("OBJECT", "ENCODING", key)) == before
     assert pair.replicate() == []
     assert not pair.primary.client.session.watch_broken
@@ -56,7 +56,7 @@ def test_a_string_that_cannot_grow_is_unchanged(pair, key, request_text):
 def test_a_collection_that_gets_no_element_is_not_created(pair, monkeypatch, request_text, owner, method):
     before = content(pair.primary)
     fail_once(monkeypatch, owner, method)
-    assert pair.call(*request_text.split()).startswith(b"ERR out of memory")
+    assert pair.call(*request_text.split()).startswith(b"UNCERTAIN out of memory")
     assert content(pair.primary) == before
     pair.replicate()
 
@@ -71,7 +71,7 @@ def test_a_collection_that_gets_no_element_is_not_created(pair, monkeypatch, req
     ],
 )
 @pytest.mark.parametrize(
-    ("error", "reply"), [(MemoryError, b"ERR out of memory"), (KeyError, b"ERR internal")]
+    ("error", "reply"), [(MemoryError, b"UNCERTAIN out of memory"), (KeyError, b"ERR internal")]
 )
 def test_the_replica_gets_the_part_of_a_write_that_was_done(
     pair, monkeypatch, request_text, owner, method, error, reply

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
+from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.scripting.time_slices import SLICE_NS
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
@@ -110,3 +111,21 @@ def test_slot_rules_for_scripts_in_cluster_mode() -> None:
     assert local.call("EVAL", "#!lua flags=no-cluster\nreturn 1", 0) == ErrorReply(
         b"ERR Can not run script on cluster, 'no-cluster' flag is set."
     )
+
+
+@pytest.mark.parametrize(("earlier", "code"), [("get", b"ABORTED "), ("incr", b"UNCERTAIN ")])
+def test_a_script_that_an_outage_stops_says_whether_it_has_written(monkeypatch, earlier, code) -> None:
+    local = Local(cluster=True)
+    core = local.server.core
+    core.serving[key_slot(b"b")] = False
+    monkeypatch.setattr(core, "route", lambda *_args, **_options: DOWN)
+    reply = local.call("EVAL", f"redis.call('{earlier}', 'a') redis.call('incr', 'b')", 0)
+    assert reply.startswith(code + b"Script attempted to execute a command while the cluster is down")
+
+
+def test_a_stale_replica_aborts_a_script(harness: EngineHarness) -> None:
+    harness.call("CONFIG", "SET", "replica-serve-stale-data", "no")
+    harness.server.replica_side.replicate_from("127.0.0.1", 7000, 0)
+    harness.engine.role_changed()
+    reply = harness.call("EVAL", "#!lua flags=no-writes,allow-stale\nreturn redis.call('get', 'k')", 0)
+    assert reply.startswith(b"ABORTED Can not execute the command on a stale replica")

@@ -28,7 +28,7 @@ _POLL_S = 0.05
 _HALF_CLOSED_SHARE = 0.15
 _OUTAGE_ERROR = re.compile(
     r"(EXECABORT .* because of: )?((UNCERTAIN )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY)|UNCERTAIN .* lost) "
-    r"|ERR Script attempted .* while the cluster is down "
+    r"|(ABORTED|UNCERTAIN) Script attempted .* while the cluster is down "
 )
 _INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}
 """In a run with only these kinds, no request may fail."""

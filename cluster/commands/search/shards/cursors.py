@@ -8,12 +8,15 @@ from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, Calls, r
 from starling.cluster.search.aggregation.cursors import node_mark
 from starling.cluster.server.context import Context
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
+from starling.cluster.spec.errors import ABORTED
 from starling.protocol.integers import parse_integer
 from starling.protocol.resp.types import Encoded, ErrorReply, Reply
 
 _PAUSES_MS: Final = (0, 5, 20, 100, 400, 1000, 2000)
 """The first attempts fail while the tunnel opens."""
-_LOST: Final = ErrorReply(b"ERR The cursor's node did not answer, so rows may be missing. Repeat the query")
+_LOST: Final = ErrorReply(
+    ABORTED + b"The cursor's node did not answer, so rows may be missing. Repeat the query"
+)
 
 
 def forward_cursor(ctx: Context, text: bytes, missing: str) -> Reply:

@@ -19,7 +19,7 @@ from starling.cluster.node.standalone.routing.request import (
 from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.node.world import REFUSED
 from starling.cluster.session.session import Session
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import UNCERTAIN, CommandError
 from starling.protocol.resp.types import OK, Verbatim
 
 _NO_USER: Final = b"ERR No such user"
@@ -78,5 +78,5 @@ def _failure(parts: list[Request], count: int) -> Pieces | None:
     """Returns an error if a matching client may remain, since the command serves to revoke access."""
     for error in [decode(part.reply) for part in parts if is_error(part.reply)]:
         if not (error.startswith(_NO_USER) or error.endswith(REFUSED.encode())):
-            return [b"-ERR Killed %d clients, but a node may have more: %b\r\n" % (count, error)]
+            return [b"-%bKilled %d clients, but a node may have more: %b\r\n" % (UNCERTAIN, count, error)]
     return None

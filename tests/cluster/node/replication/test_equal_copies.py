@@ -136,7 +136,7 @@ def test_copies_are_rebuilt_if_a_partial_write_cannot_be_propagated(
     cluster, one, two = pair(appendonly="yes")
     fail_once(monkeypatch, Keyspace, method, skipped=1)
     fail_once(monkeypatch, failed_calls, "replacement_command")
-    assert one.call(*request_text.split()).startswith(b"ERR out of memory")
+    assert one.call(*request_text.split()).startswith(b"UNCERTAIN out of memory")
     cluster.until(
         lambda: caught_up(one, two) and one.node.persistence.aof.folder.manifest.base_sequence == 2, 20_000
     )

@@ -24,7 +24,7 @@ def test_the_hand_over_holds_only_requests_that_may_touch_the_slots(moving):
     undeclared = ["EVAL", f"return redis.call('SET', '{KEY}', 'lost')", 1, OTHER_SLOT]
     written, size, refused = other.pipeline(["SET", OTHER_SLOT, 1], ["DBSIZE"], undeclared)
     assert (written, size) == (b"OK", 4)
-    assert b"non local key" in refused
+    assert refused.startswith(b"ABORTED Script attempted to access a non local key")
     assert [client.replies for client in clients] == [[]] * len(held)
     moving.target.world.resume()
     moving.complete()
