@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arguments cimport negatable
+from starling.cluster.commands.overwrites cimport overwrite
 from starling.cluster.server.context cimport Context
 
 

@@ -49,10 +49,7 @@ def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet
     expired. `changes` is added to the number of changes since the last save.
     """
     if len(result):
-        if ctx.server.events.wanted:
-            overwrite(ctx, key, result)
-        else:
-            ctx.db.put(key, result)
+        overwrite(ctx, key, result)
         ctx.changed(key, event, changes)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")

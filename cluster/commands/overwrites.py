@@ -15,7 +15,7 @@ def _type_of(entry: KeyEntry) -> bytes:
 def overwritten_type(ctx: Context, database: Keyspace, key: bytes) -> bytes | None:
     """Returns the type of a key that is about to be replaced, or None if that causes no event."""
     wanted = ctx.server.events.wanted
-    if "o" not in wanted and "c" not in wanted:
+    if not (wanted and ("o" in wanted or "c" in wanted)):
         return None
     entry = database.peek(key)
     return None if entry is None or ctx.server.is_hidden(database.index, key) else _type_of(entry)

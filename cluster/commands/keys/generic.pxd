@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.commands.overwrites cimport overwritten_type
 from starling.cluster.commands.tokens cimport is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.selection cimport database, database_index

@@ -192,7 +192,7 @@ def put_new(target: Keyspace, key: bytes, value: Value, expire_ms: int) -> None:
 
 
 def _rename(ctx: Context, key: bytes, entry: KeyEntry, new: bytes) -> None:
-    old_type = overwritten_type(ctx, ctx.db, new) if ctx.server.events.wanted else None
+    old_type = overwritten_type(ctx, ctx.db, new)
     ctx.db.delete(key)
     ctx.db.delete(new)
     _put_moved(ctx.db, new, entry)
@@ -224,7 +224,7 @@ def _copy(ctx: Context, key: bytes, new: bytes, args: tuple[bytes, ...]) -> int:
     if entry is None or (not replace and target.lookup_for_write(new) is not None):
         return 0
     duplicate = _duplicate(value_in(entry))
-    old_type = overwritten_type(ctx, target, new) if ctx.server.events.wanted else None
+    old_type = overwritten_type(ctx, target, new)
     target.delete(new)
     put_new(target, new, duplicate, expiry_of(entry))
     ctx.changed(new, b"copy_to", 1, target)

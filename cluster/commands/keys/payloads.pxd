@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.commands.expirations cimport expires_now
 from starling.cluster.commands.keys.generic cimport put_new
+from starling.cluster.commands.overwrites cimport overwritten_type
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.dump cimport payload_of, restore

@@ -102,7 +102,7 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
             ctx.changed(key, b"del")
             ctx.propagate_instead([[b"DEL", key]])
         return OK
-    old_type = overwritten_type(ctx, ctx.db, key) if ctx.server.events.wanted else None
+    old_type = overwritten_type(ctx, ctx.db, key)
     ctx.db.discard(key)
     put_new(ctx.db, key, value, expire_ms)
     if type(value) is not bytes and has_field_expiry(value):

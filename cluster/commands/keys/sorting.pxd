@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arguments cimport parse_double
+from starling.cluster.commands.overwrites cimport overwrite
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.keyspace cimport Keyspace

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.commands.overwrites cimport overwrite
 from starling.cluster.commands.tokens cimport int64, int64_between, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.key_entry cimport KeyEntry, put_in, value_in

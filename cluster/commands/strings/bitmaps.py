@@ -213,10 +213,7 @@ def _combine(ctx: Context, operation: bytes, destination: bytes, keys: tuple[byt
         )
     result = combine(operation, [readable(ctx, key) for key in keys])
     if result:
-        if ctx.server.events.wanted:
-            overwrite(ctx, destination, result)
-        else:
-            ctx.db.put(destination, result)
+        overwrite(ctx, destination, result)
         ctx.changed(destination, b"set")
     elif ctx.db.discard(destination):
         ctx.changed(destination, b"del")

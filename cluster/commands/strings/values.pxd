@@ -7,6 +7,7 @@ from starling.cluster.commands.expirations cimport (
     parse_set_expiry,
     set_options,
 )
+from starling.cluster.commands.overwrites cimport overwrite
 from starling.cluster.commands.strings.comparisons cimport compare
 from starling.cluster.commands.tokens cimport int64, int64_between
 from starling.cluster.server.context cimport Context

@@ -516,10 +516,7 @@ def _store_all(ctx: Context, pairs: tuple[bytes, ...]) -> None:
 
 
 def _store(ctx: Context, key: bytes, value: bytes, expire_ms: int = 0) -> None:
-    if ctx.server.events.wanted:
-        overwrite(ctx, key, value, expire_ms)
-    else:
-        ctx.db.put(key, value, expire_ms)
+    overwrite(ctx, key, value, expire_ms)
     ctx.changed(key, b"set")
 
 
