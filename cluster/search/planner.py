@@ -12,6 +12,7 @@ from pyroaring import BitMap
 
 from starling.cluster.search.bitmaps import bitmap_of
 from starling.cluster.search.indexing.snapshot import Snapshot
+from starling.cluster.search.indexing.stored_numbers import exactly_within
 from starling.cluster.search.query.options import QueryOptions
 from starling.cluster.search.query.tree import (
     And,
@@ -113,6 +114,8 @@ def _match(snapshot: Snapshot, node: Node, among: BitMap | None, found: Found) -
         field: Any = snapshot.text if isinstance(node, Term) else snapshot.fields[node.name]
         unfiltered = _NO_IDS if field is None else (yield from field.match(node))
         ids = _candidates(snapshot, among) & unfiltered
+        if type(node) is Range and (type(node.low) is int or type(node.high) is int):
+            ids = yield from exactly_within(snapshot, node, ids)
     return _kept(snapshot, ids)
 
 

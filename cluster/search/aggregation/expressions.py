@@ -14,8 +14,19 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from starling.cluster.search.aggregation.functions import FUNCTIONS
-from starling.cluster.search.aggregation.values import Row, Value, comparable, printable, size_of, to_number
+from starling.cluster.search.aggregation.values import (
+    LongInteger,
+    Row,
+    Value,
+    comparable,
+    computed,
+    exact_of,
+    printable,
+    size_of,
+    to_number,
+)
 from starling.cluster.search.budget import Budget
+from starling.cluster.search.integers import exact_number
 from starling.cluster.search.steps import Steps
 from starling.cluster.spec.errors import CommandError
 
@@ -42,16 +53,29 @@ def _arithmetic(function: Callable[[float, float], float], left: Value, right: V
     if first is None or second is None:
         raise CommandError("Could not convert value to a number")
     try:
+        if (type(first) is LongInteger or type(second) is LongInteger) and _are_integers(first, second):
+            return computed(function(int(exact_of(first)), int(exact_of(second))))
         return function(first, second)
     except (ArithmeticError, ValueError):
         return math.nan
+
+
+def _are_integers(first: float, second: float) -> bool:
+    """The bound keeps a product within the range of a double."""
+    return first % 1 == second % 1 == 0 and abs(first) + abs(second) < 1e150
+
+
+def _remainder(left: float, right: float) -> float:
+    """As in C, it has the sign of the dividend. That of two doubles is a double."""
+    remainder = abs(int(left)) % abs(int(right)) * (-1 if left < 0 else 1)
+    return remainder if type(left) is int else float(remainder)
 
 
 def _power(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
     except (OverflowError, ValueError):
-        if base < 0 and not exponent.is_integer():
+        if base < 0 and not float(exponent).is_integer():
             return math.nan
         return math.copysign(math.inf, base if exponent % 2 == 1 else 1)
 
@@ -74,9 +98,13 @@ _OPERATORS: dict[bytes, tuple[int, _Operator]] = {
     b"-": (_SUM, partial(_arithmetic, operator.sub)),
     b"*": (_PRODUCT, partial(_arithmetic, operator.mul)),
     b"/": (_PRODUCT, partial(_arithmetic, operator.truediv)),
-    b"%": (_PRODUCT, partial(_arithmetic, lambda left, right: math.fmod(int(left), int(right)) + 0.0)),
+    b"%": (_PRODUCT, partial(_arithmetic, _remainder)),
     b"^": (_PRODUCT, partial(_arithmetic, _power)),
 }
+
+
+def _number(token: bytes) -> float:
+    return computed(exact_number(float(token), token))
 
 
 def _chain(first: Expression, rest: list[tuple[_Operator, Expression]], row: Row) -> Value:
@@ -179,7 +207,7 @@ class Parser:
             raise self._syntax_error()
         self._advance()
         if kind in ("number", "string"):
-            constant = float(token) if kind == "number" else _ESCAPE.sub(rb"\1", token[1:-1])
+            constant = _number(token) if kind == "number" else _ESCAPE.sub(rb"\1", token[1:-1])
             return lambda _: constant
         if kind == "property":
             name = _ESCAPE.sub(rb"\1", token[1:])

@@ -9,7 +9,15 @@ from functools import partial
 from typing import NamedTuple
 
 from starling.cluster.search.aggregation import times
-from starling.cluster.search.aggregation.values import Value, items_of, printable, to_number, to_string
+from starling.cluster.search.aggregation.values import (
+    LongInteger,
+    Value,
+    computed,
+    items_of,
+    printable,
+    to_number,
+    to_string,
+)
 from starling.cluster.search.budget import BYTES_PER_WORK, Budget
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.geohash import distance_m
@@ -34,7 +42,7 @@ def _numeric(function: Callable[[float], float], value: Value) -> float:
     if number is None:
         return math.nan
     try:
-        return float(function(number))
+        return computed(function(number.exact)) if type(number) is LongInteger else float(function(number))
     except OverflowError:
         return math.copysign(math.inf, number)
     except ValueError:
@@ -95,7 +103,7 @@ def _to_number(value: Value) -> Value:
     number = to_number(value)
     if number is None:
         raise CommandError(f"to_number: cannot convert string '{printable(to_string(value))}'")
-    return float(number)
+    return computed(number)
 
 
 def _geodistance(*values: Value) -> Value:
@@ -117,7 +125,7 @@ def _geodistance(*values: Value) -> Value:
 
 
 FUNCTIONS = {
-    b"abs": Function(partial(_numeric, math.fabs), 1, "."),
+    b"abs": Function(partial(_numeric, abs), 1, "."),
     **{
         name.encode(): Function(partial(_numeric, getattr(math, name)), 1, ".")
         for name in ("ceil", "floor", "log", "log2", "exp", "sqrt")

@@ -70,6 +70,7 @@ class Grouping:
     def rows(self, ids: BitMap) -> Steps[BitMap]:
         """Returns the ids that get a row, and fills `pieces` for those that stand for others too."""
         numbers = [each.irregular for _, each in self._reducers if each is not None]
+        numbers += [each.rounded for name, each in self._reducers if each and name in (b"MIN", b"MAX")]
         irregular = ids & united([each.irregular for each in self._tags] + numbers)
         regular = ids - irregular if irregular else ids
         for start in range(0, len(regular), _BLOCK_IDS):

@@ -15,6 +15,7 @@ from starling.cluster.search.aggregation.values import (
     RANK,
     Row,
     Value,
+    computed,
     identity,
     items_of,
     printable,
@@ -54,7 +55,7 @@ class Reducer(Generic[_S]):
         earlier GROUPBY gives for a group without numbers.
         """
         number = to_number(row.get(self.names[0]))
-        return state if number is None or number != number else self._add_number(state, float(number))
+        return state if number is None or number != number else self._add_number(state, computed(number))
 
     def _add_number(self, state: _S | None, number: float) -> _S:
         raise NotImplementedError
@@ -65,7 +66,7 @@ class Reducer(Generic[_S]):
 
     def merge(self, state: _S | None, piece: Any) -> _S:
         """Returns the next state, like add()."""
-        return self._add_number(state, float(piece))
+        return self._add_number(state, computed(piece))
 
     def finish(self, state: _S) -> Steps[Value]:
         yield from ()
@@ -160,7 +161,7 @@ class _Quantile(Reducer[list[float]]):
     def finish(self, state: list[float]) -> Steps[Value]:
         self._budget.work += len(state)
         numbers = yield from sorted_in_steps(state)
-        return float(numbers[max(0, math.ceil(self._fraction * len(numbers)) - 1)])
+        return computed(numbers[max(0, math.ceil(self._fraction * len(numbers)) - 1)])
 
 
 class _Distinct(Reducer[Any]):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from math import nan
 from typing import Any, TypeAlias
 
 from starling.cluster.search.collecting.loading import number_text
 from starling.cluster.search.fields.numeric import READ_NUMBER_BYTES_MAX
+from starling.cluster.search.integers import EXACT_LIMIT, exact_number
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.cluster.store.json.nodes import kind_of
 from starling.cluster.store.json.scalars import unquoted
@@ -31,7 +31,9 @@ PIECES: Any = object()
 _LITERALS: dict[bytes, Value] = {b"true": 1.0, b"false": 0.0, b"null": None}
 _UNDERSCORE = ord("_")
 """`in` finds an integer in bytes several times faster than a string."""
-_LONG_INTEGER = re.compile(rb"-?[1-9]\d{15,38}")
+_LONG_INTEGER_BYTES = 16
+"""A shorter integer fits a double."""
+_INTEGER_LIMIT = 1e39
 _SHORT_NUMBER_BYTES = 11
 """number_text() gives the exact value of any number that is written with so few bytes."""
 _VALUE_BYTES = 72
@@ -51,16 +53,30 @@ class ShownNumber(float):
 
 
 class LongInteger(ShownNumber):
-    """A loaded integer, such as a 64-bit id, that can share its double with others but is not their equal."""
+    """An integer, such as a 64-bit id, that can share its double with others, but compares exactly."""
+
+    exact: int
 
     def __eq__(self, other: object) -> bool:
-        return self.shown == other.shown if isinstance(other, LongInteger) else float(self) == other
+        return bool(self.exact == exact_of(other))
 
     def __ne__(self, other: object) -> bool:
-        return not self == other
+        return bool(self.exact != exact_of(other))
+
+    def __lt__(self, other: float) -> bool:
+        return bool(self.exact < exact_of(other))
+
+    def __le__(self, other: float) -> bool:
+        return bool(self.exact <= exact_of(other))
+
+    def __gt__(self, other: float) -> bool:
+        return bool(self.exact > exact_of(other))
+
+    def __ge__(self, other: float) -> bool:
+        return bool(self.exact >= exact_of(other))
 
     def __hash__(self) -> int:
-        return hash(float(self))
+        return hash(self.exact)
 
 
 class ShownString(bytes):
@@ -69,10 +85,29 @@ class ShownString(bytes):
     shown: bytes
 
 
+def exact_of(value: Any) -> Any:
+    return value.exact if type(value) is LongInteger else value
+
+
+def computed(number: Any) -> float:
+    """Returns the Value for an int or a number, without the text that it was loaded from."""
+    if type(number) is float:
+        return number
+    exact = exact_of(number)
+    if type(exact) is not int or not EXACT_LIMIT <= abs(exact) < _INTEGER_LIMIT:
+        return float(exact)
+    result = LongInteger(exact)
+    result.exact, result.shown = exact, b"%d" % exact
+    return result
+
+
 def shown_as(value: Value, shown: bytes) -> Value:
     result: ShownNumber | ShownString
     if isinstance(value, float):
-        result = LongInteger(value) if _LONG_INTEGER.fullmatch(shown) else ShownNumber(value)
+        result = ShownNumber(value)
+        if abs(value) >= EXACT_LIMIT:  # In dialect 3, the value is the first of an array.
+            number = computed(exact_number(value, shown.partition(b",")[0].strip(b"[]")))
+            result = number if isinstance(number, LongInteger) else result
     else:
         result = ShownString(to_string(value))
     result.shown = shown
@@ -81,7 +116,7 @@ def shown_as(value: Value, shown: bytes) -> Value:
 
 def loaded_number(number: float, text: bytes) -> Value:
     """Keeps the stored text if the reply would otherwise lose some of its digits."""
-    if len(text) <= _SHORT_NUMBER_BYTES or (abs(number) < 1e15 and number_text(number) == text):
+    if len(text) <= _SHORT_NUMBER_BYTES or (abs(number) < EXACT_LIMIT and number_text(number) == text):
         return number
     return shown_as(number, text)
 
@@ -114,15 +149,18 @@ def to_number(value: Value) -> float | None:
         return value
     if not isinstance(value, bytes) or len(value) > READ_NUMBER_BYTES_MAX:
         return None
+    if _UNDERSCORE in value or value[-1:].isspace():
+        return None
     try:
-        return None if _UNDERSCORE in value or value[-1:].isspace() else float(value or b"0")
+        number = float(value or b"0")
     except ValueError:
         return None
+    return number if len(value) < _LONG_INTEGER_BYTES else computed(exact_number(number, value))
 
 
 def to_string(value: Value) -> bytes:
     if isinstance(value, float):
-        return value.shown if isinstance(value, LongInteger) else number_text(value)
+        return b"%d" % value.exact if isinstance(value, LongInteger) else number_text(value)
     return value if isinstance(value, bytes) else b""
 
 
@@ -141,7 +179,7 @@ def order_of(value: Value) -> tuple[int, Any]:
     """Returns a key by which any two values compare. Lists compare by their first element, as in Redis."""
     if isinstance(value, float):
         if isinstance(value, LongInteger):
-            return 2, int(value.shown)
+            return 2, value.exact
         return (2, value) if value == value else (1, 0)
     if isinstance(value, bytes):
         return 3, value

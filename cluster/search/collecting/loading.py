@@ -7,6 +7,7 @@ from typing import Final, TypeAlias
 
 from starling.cluster.search.indexing.extraction import JsonPaths
 from starling.cluster.search.indexing.snapshot import Snapshot, whole_of
+from starling.cluster.search.integers import exact_number
 from starling.cluster.store.json.nodes import kind_of
 from starling.cluster.store.json.path import InvalidPath
 from starling.cluster.store.json.scalars import unquoted
@@ -75,6 +76,6 @@ def _plain(text: bytes, null: bytes | None) -> bytes | None:
 def number_in(text: bytes | None) -> float | None:
     """Parses the value of a NUMERIC field, which with NOINDEX can be anything."""
     try:
-        return parse_decimal(text) if text else None
+        return exact_number(parse_decimal(text), text) if text else None
     except ValueError:
         return None

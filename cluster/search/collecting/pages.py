@@ -7,9 +7,11 @@ A node without an index uses this module too.
 
 from __future__ import annotations
 
+from math import inf
 from struct import Struct
 from typing import Any, NamedTuple
 
+from starling.cluster.search.integers import EXACT_LIMIT
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.reader import ProtocolError, ReplyReader
 
@@ -28,6 +30,7 @@ _RESP3_START = (
 _RESP3_END = b"+warning\r\n*0\r\n"
 _pack_number = Struct(">Bd").pack
 _INVERTED = bytes(range(255, -1, -1))
+_ERROR_BYTES, _ERROR_BIAS = 10, 1 << 79
 
 
 class Header(NamedTuple):
@@ -71,7 +74,10 @@ def rank_of(value: Any, key: bytes, is_descending: bool) -> bytes:
         return (b"\0" if is_descending else b"\xff") + key
     if isinstance(value, bytes):
         return b"\x80" + value.replace(b"\0", b"\0\1") + b"\0\0" + key
-    packed = _pack_number(0x80, abs(value))
+    size = abs(value)
+    packed = _pack_number(0x80, size)
+    if EXACT_LIMIT <= size < inf:  # The rounding error orders the integers that share a double.
+        packed += (int(size) - int(float(size)) + _ERROR_BIAS).to_bytes(_ERROR_BYTES)
     return (packed.translate(_INVERTED) if value < 0 else packed) + key
 
 

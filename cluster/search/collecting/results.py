@@ -223,6 +223,8 @@ def _parts(
 
 def _sort_key(order: Order | None, id_: int) -> bytes | None:
     value = order.value_of(id_) if order and order.value_of else None
+    if type(value) is int:
+        return b"#%d" % value
     return None if value is None else b"$" + value if isinstance(value, bytes) else b"#%.17g" % value
 
 

@@ -14,6 +14,7 @@ from starling.cluster.search.collecting.loading import Loader, hash_reader, numb
 from starling.cluster.search.fields.numeric import NumericIndex
 from starling.cluster.search.fields.sort_texts import SortTexts
 from starling.cluster.search.indexing.snapshot import Snapshot
+from starling.cluster.search.indexing.stored_numbers import numbers_reader
 from starling.cluster.search.ranking.scoring import Ranking
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
@@ -42,13 +43,20 @@ def field_order(snapshot: Snapshot, field: Field, is_descending: bool) -> Order:
     snapshot.require((field.name,))
     index = snapshot.fields[field.name]
     if isinstance(index, NumericIndex) and ("NOINDEX" not in field.flags or "SORTABLE" in field.flags):
-        return Order(index.first, is_descending, numbers=index)
+        if not index.rounded:
+            return Order(index.first, is_descending, numbers=index)
+        return Order(_exact_first(snapshot, field, index), is_descending, _LOADS_PER_STEP, index)
     load = _text_loader(snapshot, field)
     if field.name in snapshot.sort_texts:
         return Order(snapshot.sort_texts[field.name].reader(load), is_descending)
     if field.kind == "NUMERIC":
         return Order(lambda id_: number_in(load(id_)), is_descending, _LOADS_PER_STEP)
     return Order(load, is_descending, _LOADS_PER_STEP)
+
+
+def _exact_first(snapshot: Snapshot, field: Field, index: NumericIndex) -> Callable[[int], float | None]:
+    numbers_of = numbers_reader(snapshot, field.name)
+    return lambda id_: numbers_of(id_)[0] if id_ in index.rounded else index.first(id_)
 
 
 def _text_loader(snapshot: Snapshot, field: Field) -> Loader:

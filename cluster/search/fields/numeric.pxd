@@ -10,7 +10,7 @@ from starling.protocol.doubles cimport parse_decimal
 @cython.final
 cdef class NumericIndex(FieldIndex):
     cdef readonly object firsts
-    cdef public object present, irregular
+    cdef public object present, irregular, rounded
     cdef readonly NumberOrder _order
 
 

@@ -11,6 +11,7 @@ from pyroaring import BitMap
 from starling.cluster.search.fields.base import NUMBER_BYTES_MAX, FieldIndex
 from starling.cluster.search.fields.json_values import scalars
 from starling.cluster.search.fields.number_order import BLOCKS_PER_STEP, NumberOrder
+from starling.cluster.search.integers import EXACT_LIMIT
 from starling.cluster.search.query.tree import Range
 from starling.cluster.search.schema import Field, NotIndexable
 from starling.cluster.search.steps import Steps, interruptible
@@ -28,6 +29,8 @@ class NumericIndex(FieldIndex):
         """The first number of each id that is `present`. A document is sorted by that."""
         self.irregular = BitMap()
         """The ids whose value an aggregation does not take for that number, such as a JSON array."""
+        self.rounded = BitMap()
+        """The ids whose first number is so large that its double may differ from the stored integer."""
         self._order = NumberOrder()
 
     def from_hash(self, value: bytes) -> float | list[float]:
@@ -57,6 +60,8 @@ class NumericIndex(FieldIndex):
             firsts.frombytes(bytes(firsts.itemsize * (id_ + 64 - len(firsts))))
         firsts[id_] = prepared[0]
         self.present.add(id_)
+        if EXACT_LIMIT <= abs(prepared[0]) < inf:
+            self.rounded.add(id_)
         for number in interruptible(prepared):
             self._order.add(number, id_)
 
@@ -68,7 +73,7 @@ class NumericIndex(FieldIndex):
         return _summary(self.firsts, ids.to_array())
 
     def match(self, node: Range) -> Steps[BitMap]:
-        return self._order.between(node.low, node.high)
+        return self._order.between(float(node.low), float(node.high))
 
     def leading(self, ids: BitMap, count: int, is_descending: bool) -> Steps[BitMap]:
         """Returns a subset of the ids that includes the first `count` in sorted order, and their ties."""
@@ -90,6 +95,7 @@ class NumericIndex(FieldIndex):
     def sweep(self, dead: BitMap) -> Steps[None]:
         self.present -= dead
         self.irregular -= dead
+        self.rounded -= dead
         del self.firsts[self.present.max() + 1 if self.present else 0 :]
         yield from self._order.sweep(dead)
 

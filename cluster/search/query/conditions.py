@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import inf, isnan, nan, nextafter
 
+from starling.cluster.search.integers import exact_number, is_long
 from starling.cluster.search.query.tokens import PATTERN_KINDS, VALUE_KINDS, Tokens, error_with
 from starling.cluster.search.query.tree import (
     Circle,
@@ -41,6 +42,8 @@ def _bound(text: bytes, inward: float) -> float:
     number = number_of(digits)
     if isnan(number):
         raise error_with(b"Bad %s range: %s", b"lower" if inward > 0 else b"upper", digits)
+    if is_long(number):
+        return int(exact_number(number, digits)) + (0 if digits == text else 1 if inward > 0 else -1)
     return number if digits == text else nextafter(number, inward)
 
 

@@ -88,7 +88,7 @@ class Tags(FieldNode):
 
 
 class Range(FieldNode):
-    """Both ends are included. An open end is given as the next double."""
+    """Both ends are included. An end beyond 2**53 is an int. An open end is given as the next number."""
 
     def __init__(self, name: bytes, low: float, high: float) -> None:
         self.weight = 1.0

@@ -42,6 +42,9 @@ def call(request):
         write("HSET", f"h:{n:02}", *values.split(), "v", struct.pack("<f", n))
     write("HSET", "h:00", "body", "hello\nworld\r\nagain\\\nend", "rare", "10")
     write("JSON.SET", "j:0", "$", f'{{"id":{ID},"f":0.1234567890123456}}')
+    call("FT.CREATE a ON JSON PREFIX 1 a: SCHEMA $.ids AS id NUMERIC $.one AS one NUMERIC NOINDEX")
+    for n in range(8):
+        write("JSON.SET", f"a:{n}", "$", f'{{"ids":[null,{n * 3 % 8 - ID},{ID + n}],"one":{ID - n}}}')
     return call
 
 
@@ -92,6 +95,71 @@ def test_an_aggregation_keeps_integers_apart_that_share_a_double(call):
     assert call("FT.AGGREGATE h * GROUPBY 1 @id SORTBY 1 @id MAX 99") == [COUNT, *reversed(ids)]
     assert call("FT.AGGREGATE h * SORTBY 2 @id DESC MAX 3")[1:] == ids[:3]
     assert call("FT.AGGREGATE h * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @id AS c")[1] == [b"c", b"%d" % COUNT]
+
+
+@pytest.mark.parametrize(
+    ("query", "numbers"),
+    [
+        (f"@id:[{ID - 3} {ID - 3}]", [3]),
+        (f"@id:[({ID - 3} ({ID}]", [1, 2]),
+        (f"@id:[-inf {ID - 22}]", [22, 23]),
+        (f"@id>{ID - 2}", [0, 1]),
+        (f"@id!={ID - 1} @n<3", [0, 2]),
+        (f"@id=={ID}.0", [0]),
+        (f"@id=={float(ID)}", [ID - int(float(ID))]),
+    ],
+)
+def test_a_range_of_long_integers_is_exact(call, query, numbers):
+    assert call("FT.SEARCH h", query, "NOCONTENT", "DIALECT", "2")[1:] == [b"h:%02d" % n for n in numbers]
+
+
+def test_a_range_tests_each_long_integer_of_an_array(call):
+    assert call(f"FT.SEARCH a '@id:[{ID + 2} {ID + 2}]' NOCONTENT") == [1, b"a:2"]
+    assert call(f"FT.SEARCH a * NOCONTENT FILTER id -inf ({1 - ID}") == [1, b"a:0"]
+
+
+def test_a_search_sorts_long_integers_exactly(call):
+    assert call("FT.SEARCH h * NOCONTENT SORTBY id LIMIT 1 3")[1:] == [b"h:22", b"h:21", b"h:20"]
+    assert call("FT.SEARCH h * NOCONTENT SORTBY id DESC WITHSORTKEYS LIMIT 0 1")[1:] == [b"h:00", b"#%d" % ID]
+    assert call("FT.SEARCH a * NOCONTENT SORTBY id")[1:] == [b"a:%d" % (n * 3 % 8) for n in range(8)]
+    assert call("FT.SEARCH a * NOCONTENT SORTBY one")[1:] == [b"a:%d" % n for n in reversed(range(8))]
+
+
+@pytest.mark.parametrize("load", ["", "LOAD *"])
+@pytest.mark.parametrize(
+    ("condition", "numbers"),
+    [
+        (f"@id=={ID - 3}", [3]),
+        (f"@id=='{ID - 3}'", [3]),
+        (f"@id>{ID - 2}", [0, 1]),
+        (f"{ID - 22}>=@id", [22, 23]),
+        (f"-@id<=-{ID - 1}", [0, 1]),
+        (f"abs(floor(@id)-{ID})==4", [4]),
+        ("@id%100==80", [9]),
+    ],
+)
+def test_expressions_are_exact_for_long_integers(call, load, condition, numbers):
+    reply = call(f'FT.AGGREGATE h * {load} FILTER "{condition}" GROUPBY 1 @n')
+    assert reply[1:] == [[b"n", b"%d" % n] for n in numbers]
+
+
+@pytest.mark.parametrize(
+    ("reducer", "result"),
+    [
+        ("MIN 1 @id", b"%d" % (ID - 23)),
+        ("MAX 1 @id", b"%d" % ID),
+        ("QUANTILE 2 @id 0.5", b"%d" % (ID - 12)),
+        ("FIRST_VALUE 3 @id BY @id", b"%d" % (ID - 23)),
+        ("TOLIST 1 @id", [b"%d" % (ID - n) for n in range(COUNT)]),
+    ],
+)
+def test_reducers_select_long_integers_exactly(call, reducer, result):
+    assert call(f"FT.AGGREGATE h * GROUPBY 0 REDUCE {reducer} AS r")[1] == [b"r", result]
+
+
+def test_long_integers_are_exact_in_dialect_3(call):
+    reply = call("FT.AGGREGATE a * GROUPBY 1 @one GROUPBY 0 REDUCE MIN 1 @one AS m REDUCE COUNT 0 DIALECT 3")
+    assert reply[1][1::2] == [b"%d" % (ID - 7), b"8"]
 
 
 @pytest.mark.parametrize("stage", ["", "FILTER 1"], ids=["from the index", "from rows"])
