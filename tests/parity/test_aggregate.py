@@ -52,9 +52,10 @@ def answer(raw, argv: list) -> object:
     rows = [[plain(each, argv) for each in row.children] for row in frames]
     rows = [sorted(zip(row[::2], row[1::2], strict=True)) for row in rows]
     blocking = [each for each in argv if each in ("GROUPBY", "SORTBY")]
+    is_filtered = [each for each in argv if each in ("GROUPBY", "FILTER")][-1:] == ["FILTER"]
     return (
         page.kind,
-        blocking and total.text,
+        blocking and not is_filtered and total.text,
         sorted(rows, key=repr) if blocking[-1:] == ["GROUPBY"] else rows,
     )
 

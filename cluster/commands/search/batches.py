@@ -84,8 +84,9 @@ class Aggregation:
             # Each batch looks at the keys of all matches, so batches grow as far as the memory allows.
             fitting = len(batch.rows) if batch.size_bytes > size_bytes // 2 else matches
             batch.next_matches = min(2 * fitting, size_bytes // _ROW_BYTES_MIN)
+            if result.last_key is None:  # Only the first batch counts all rows that pass a FILTER.
+                result.total = batch.total
             result.extend(batch)
-            result.total = batch.total
             self.budget.hold(batch.size_bytes)
             if result.last_key is None or len(earlier.rows) + len(result.rows) > count:
                 return result

@@ -7,6 +7,7 @@ from starling.cluster.search.aggregation.values cimport identity, size_of
 cdef class Pipeline:
     cdef readonly Budget _budget
     cdef public object _schema, _request, _rng, _total, _rows, _names, _implicit, _last_key
+    cdef public object _counter, _failure
     cdef readonly bint _has_documents, _has_loaded_all, _is_sorted
 
 

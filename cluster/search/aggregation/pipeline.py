@@ -67,6 +67,10 @@ class Pipeline:
         self._rng = rng
         self._total = 0
         self._last_key: bytes | None = None
+        self._counter: Rows | None = None
+        """The stage that counts the rows of the last FILTER, until it has seen them all."""
+        self._failure: bytes | None = None
+        """The error of a counted stage. It ends the query only if the result needs the row."""
         # These describe the end of the chain while it is built.
         self._rows: Rows = iter(())
         self._names: set[bytes] = set()
@@ -80,20 +84,23 @@ class Pipeline:
         raise NotImplementedError
 
     def _add_stages(self) -> Steps[None]:
-        counted = None
-        for stage in self._request.stages:
+        for at, stage in enumerate(self._request.stages):
+            is_counted = at in self._request.counted and self._runs_next_stage()
             if isinstance(stage, Load):
                 self._add_load(stage)
             elif isinstance(stage, Apply):
-                yield from self._add_apply(stage)
-                if stage is self._request.counted_filter:
-                    counted = self._rows = self._count(self._rows)
+                yield from self._add_apply(stage, is_counted=is_counted)
+                if is_counted and at == self._request.counted[-1]:
+                    self._counter = self._count(self._rows)
+                    self._rows = self._needed(self._counter)
             elif isinstance(stage, Group):
                 self._add_group(stage)
             else:
                 self._add_arrange(stage)
-        if counted is not None:
-            self._rows = _drained(self._rows, counted)
+
+    def _runs_next_stage(self) -> bool:
+        """In a sharded cluster, a stage runs either on the shards or on the entry node."""
+        return True
 
     def _result(self, keys: list[bytes] | None) -> Steps[Result]:
         """The result's total counts the matches, the groups of the last GROUPBY, or a FILTER's rows."""
@@ -104,8 +111,10 @@ class Pipeline:
             # As in Redis, a cursor skips deleted keys unless its rows were grouped or sorted.
             skips = self._request.cursor_count is not None and self._has_documents and not self._is_sorted
             result = yield from pack(self._rows, self._budget, keys if skips else None)
+            yield from self._count_rest()
         finally:
-            self._rows = iter(())  # The generators refer to this object, and the cycle would keep their rows.
+            # The generators refer to this object, and the cycle would keep their rows.
+            self._rows, self._counter = iter(()), None
         result.total, result.last_key = self._total, self._last_key
         return result
 
@@ -138,11 +147,11 @@ class Pipeline:
         self._read(missing, is_implicit=True)
         self._implicit.update(missing)
 
-    def _add_apply(self, stage: Apply) -> Steps[None]:
+    def _add_apply(self, stage: Apply, *, is_counted: bool) -> Steps[None]:
         parser = Parser(stage.text, self._budget)
         expression = yield from parser.parse()
         self._require(parser.names, "Property `{}` not loaded nor in pipeline")
-        self._rows = self._apply(self._rows, expression, stage.name, parser.tokens)
+        self._rows = self._apply(self._rows, expression, stage.name, parser.tokens, is_counted)
         if stage.name is not None:
             self._names.add(stage.name)
             self._implicit.discard(stage.name)
@@ -200,14 +209,23 @@ class Pipeline:
                         yield None
             yield row
 
-    def _apply(self, rows: Rows, expression: Expression, name: bytes | None, work: int) -> Rows:
+    def _apply(
+        self, rows: Rows, expression: Expression, name: bytes | None, work: int, is_counted: bool
+    ) -> Rows:
         budget = self._budget
         for row in rows:
             if row is None or budget.should_yield(work):
                 yield None
             if row is None:
                 continue
-            value = expression(row)
+            try:
+                value = expression(row)
+            except CommandError as error:
+                if not is_counted:
+                    raise
+                self._failure = error.reply
+                yield None
+                continue
             if name is not None:
                 row[name] = value
                 budget.hold(size_bytes := size_of(value))
@@ -221,7 +239,22 @@ class Pipeline:
         for row in rows:
             count += row is not None
             yield row
-        self._total = count
+        self._total, self._counter = count, None
+
+    def _needed(self, rows: Rows) -> Rows:
+        """Passes on the counted rows up to the end of a cursor's batch."""
+        for row in rows:
+            if self._last_key is not None:
+                return
+            if self._failure is not None:
+                raise CommandError(self._failure)
+            yield row
+
+    def _count_rest(self) -> Steps[None]:
+        """Counts the rows beyond a LIMIT or a batch. One whose expression fails has not passed the FILTER."""
+        for row in self._counter or ():
+            if row is None:
+                yield
 
     def _grouped(self, rows: Rows, names: list[bytes], reducers: list[AnyReducer]) -> Steps[Groups]:
         budget, work = self._budget, 1 + len(names) + len(reducers)
@@ -298,14 +331,15 @@ class LocalPipeline(Pipeline):
         if not (distances or request.adds_scores) and grouping.applies_to(request, len(matches)):
             matches = yield from grouping.rows(matches)
         ids = yield from self._ordered(tree, found, matches)
-        snapshot.needed = matches if len(ids) == len(matches) else bitmap_of(ids)
+        batch = None if isinstance(tree, Nearest) else self._batch
+        counts_all = bool(batch and batch.after is None and request.counted)
+        snapshot.needed = matches if counts_all or len(ids) == len(matches) else bitmap_of(ids)
         scores: dict[int, float] = {}
         if request.adds_scores and ids:
             ranking = Ranking(snapshot, request.options.scorer)
             yield from ranking.prepare(tree, found)
             scores = yield from ranking.scores_by_id(snapshot.needed)
-        batch = None if isinstance(tree, Nearest) else self._batch
-        for id_ in ids if batch is None else self._batched(ids, batch):
+        for id_ in ids if batch is None else self._batched(ids, batch, matches if counts_all else None):
             row: Row = {ID: float(id_)}
             for name, by_id in distances:
                 if id_ in by_id:
@@ -328,14 +362,18 @@ class LocalPipeline(Pipeline):
         after = self._batch.after if self._batch else None
         return (yield from first_ids(self._snapshot.keys, matches, count, Order(None), self._budget, after))
 
-    def _batched(self, ids: list[int], batch: Batch) -> Iterator[int]:
-        """The later stages have counted a row by the time that they ask for the next."""
+    def _batched(self, ids: list[int], batch: Batch, counted: BitMap | None) -> Iterator[int]:
+        """The later stages have counted a row's memory by the time that they ask for the next. The rest of
+        the `counted` ids follow the batch, only for the total.
+        """
         end_bytes = self._budget.held_bytes + batch.size_bytes
         for at, id_ in enumerate(ids):
             if at == batch.matches or (
                 at > (self._request.cursor_count or 0) and self._budget.held_bytes > end_bytes
             ):
                 self._last_key = self._snapshot.keys[ids[at - 1]]
+                if counted is not None:
+                    yield from counted - bitmap_of(ids[:at])
                 return
             yield id_
 
@@ -347,14 +385,6 @@ class LocalPipeline(Pipeline):
             if not isinstance(stage, Load) and not (isinstance(stage, Apply) and stage.name is not None):
                 break
         return count
-
-
-def _drained(rows: Rows, earlier: Rows) -> Rows:
-    """Runs an earlier stage to its end, even if a LIMIT needs no more of its rows."""
-    yield from rows
-    for row in earlier:
-        if row is None:
-            yield None
 
 
 def _id_of(row: dict[bytes, Any]) -> Any:

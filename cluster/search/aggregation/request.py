@@ -61,8 +61,10 @@ class Request:
     stages: list[Load | Apply | Group | Arrange] = field(default_factory=list)
     adds_scores: bool = False
     only_counts: bool = False
-    counted_filter: Apply | None = None
-    """The FILTER whose remaining rows are the total."""
+    counted: range = range(0)
+    """If the total counts the rows that pass a FILTER, the positions of that stage, and of those before it
+    that see one row at a time.
+    """
     cursor_count: int | None = None
     max_idle_ms: int = LONG_MAX
 
@@ -70,10 +72,27 @@ class Request:
         if most < UNLIMITED and any(isinstance(each, Arrange) and each.count > most for each in self.stages):
             raise CommandError(f"LIMIT exceeds maximum of {most}")
 
+    def find_counted(self) -> None:
+        start = end = _end_of_last_filter(self.stages)
+        while start and isinstance(self.stages[start - 1], (Load, Apply)):
+            start -= 1
+        self.counted = range(start, end)
+
     def can_stream(self) -> bool:
         """Whether it has a cursor, and each row depends on only one document. Scores depend on all."""
         has_rows = all(isinstance(each, (Load, Apply)) for each in self.stages)
         return self.cursor_count is not None and has_rows and not self.adds_scores
+
+
+def _end_of_last_filter(stages: list[Load | Apply | Group | Arrange]) -> int:
+    """Returns 0 if there is none, or a GROUPBY follows it."""
+    end = 0
+    for at, stage in enumerate(stages, 1):
+        if isinstance(stage, Group):
+            end = 0
+        elif isinstance(stage, Apply) and stage.name is None:
+            end = at
+    return end
 
 
 def parse_request(args: list[bytes]) -> Request:
@@ -93,6 +112,7 @@ class RequestParser:
         self._args = args
         self._at = self._taken = self._taken_bytes = 0
         self._request = Request(QueryOptions())
+        self._empty_limit: Arrange | None = None
 
     def parse(self) -> Request:
         request = self._request
@@ -102,6 +122,10 @@ class RequestParser:
                 self._option(self._next("<main>"))
         if len(request.stages) > MAX_STAGES:
             raise CommandError(f"A pipeline may have at most {MAX_STAGES} stages")
+        if request.only_counts and (end := _end_of_last_filter(request.stages)):
+            # LIMIT 0 0 must not hide rows from a later FILTER, which counts them.
+            request.stages[:end] = [each for each in request.stages[:end] if each is not self._empty_limit]
+        request.find_counted()
         return request
 
     def _option(self, option: bytes) -> None:
@@ -216,7 +240,8 @@ class RequestParser:
         if offset is None or count is None:
             raise CommandError("LIMIT needs two numeric arguments")
         stage.offset, stage.count = offset, count
-        self._request.only_counts |= not count
+        if not count:
+            self._request.only_counts, self._empty_limit = True, stage
 
     def _cursor(self) -> None:
         self._request.cursor_count = 1000

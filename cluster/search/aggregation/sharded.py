@@ -53,6 +53,7 @@ class ShardPipeline(LocalPipeline):
         self._late_readers: list[Reader] = []
         self._rank: Any = None
         """That of the latest match."""
+        self._has_lost_count = False
         self._group_ranks: list[bytes] = []
         self._chunks: list[bytes] = []
         self._out = bytearray()
@@ -65,19 +66,36 @@ class ShardPipeline(LocalPipeline):
             self._sending = self._send_rows(self._rows)
         try:
             yield from self._add_stages()
-            if not (self._request.only_counts and self._has_documents):
-                yield from self._sending or self._send_rows(self._rows)
-        except CommandError as error:
-            if self._rank is None:
-                raise
-            # Another shard may fail at an earlier row, or a LIMIT may end the result before this one.
-            records.write((self._rank, error.reply), self._out)
+            yield from self._send_all()
+            yield from self._count_rest()
         finally:
-            self._rows, self._sending = iter(()), None
+            self._rows, self._sending, self._counter = iter(()), None, None
         chunks, header = [*self._chunks, bytes(self._out)], bytearray()
         size_bytes, count = sum(map(len, chunks)), nearest and nearest.count
         records.write((_FORMAT, size_bytes, self._total, names, count, self._last_key), header)
         return [bytes(header), *chunks]
+
+    def _send_all(self) -> Steps[None]:
+        request = self._request
+        if request.only_counts and self._has_documents and (self._counter or not request.counted):
+            return
+        try:
+            yield from self._sending or self._send_rows(self._rows)
+        except CommandError as error:
+            if self._rank is None or self._has_lost_count:
+                raise
+            # Another shard may fail at an earlier row, or a LIMIT may end the result before this one.
+            records.write((self._rank, error.reply), self._out)
+
+    def _runs_next_stage(self) -> bool:
+        return self._sending is None
+
+    def _count(self, rows: Rows) -> Rows:
+        try:
+            yield from super()._count(rows)
+        except CommandError:
+            self._has_lost_count = True
+            raise
 
     def _ranked(self, rows: Iterator[Any], nearest: Nearest | None) -> Rows:
         for row in rows:
@@ -179,6 +197,9 @@ class MergingPipeline(Pipeline):
     def _add_stages(self) -> Steps[None]:
         yield from super()._add_stages()
         self._rows = self._cut(self._rows)
+
+    def _runs_next_stage(self) -> bool:
+        return self._is_cut
 
     def _cut(self, rows: Rows) -> Rows:
         """The first call replaces the chain so far, which the shards have run."""

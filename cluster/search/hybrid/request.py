@@ -232,12 +232,10 @@ class _HybridParser(RequestParser):
                 request.stages += [Apply(b"@" + SCORE, name) for name in copied]
             elif isinstance(stage, Apply) and stage.name is not None:
                 hybrid.hidden.discard(stage.name)
-            elif isinstance(stage, Apply):
-                request.counted_filter = stage
             elif isinstance(stage, Group):
                 hybrid.hidden.clear()
-                request.counted_filter = None
             request.stages.append(stage)
+        request.find_counted()
         last = self._arrange() if request.cursor_count is None else Arrange()  # Adds the default LIMIT.
         if request.only_counts and last.offset:
             raise CommandError("The `offset` of the LIMIT must be 0 when `num` is 0")

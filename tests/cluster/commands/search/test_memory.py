@@ -84,7 +84,7 @@ def test_a_cursor_over_half_of_maxmemory_holds_little(stages):
     while cursor:
         assert local.server.queries.memory.size_bytes < 100_000
         (total, *page), cursor = run(local, f"FT.CURSOR READ i {cursor} COUNT {1 + len(rows) % 40}")
-        assert total == 4000 and page
+        assert total == (8 if "FILTER" in stages else 4000) and page
         rows += page
     wanted = [key for key in keys if "FILTER" not in stages or not int(key[1:]) % 500]
     assert [row[row.index(b"__key") + 1] for row in rows] == wanted

@@ -5,6 +5,7 @@ import struct
 
 import pytest
 
+from starling.cluster.commands.search import batches
 from tests.cluster.node.simulated import is_error, standalone
 from tests.support.search_shards import Shards
 
@@ -186,6 +187,43 @@ def test_a_missing_value_does_not_count_as_zero(call, stage, reducer):
 def test_the_total_of_a_hybrid_query_counts_the_rows_after_its_stages(call, stages, total, rows):
     reply = call("FT.HYBRID h SEARCH hello VSIM @v", VECTOR, *f"KNN 2 K 20 COMBINE RRF 0 {stages}".split())
     assert (reply[1], len(reply[3])) == (total, rows)
+
+
+@pytest.mark.parametrize(
+    ("request_", "total", "rows"),
+    [
+        ("* FILTER @n>4", 19, 19),
+        ("* FILTER @n>4 FILTER @n<9 LIMIT 1 2", 4, 2),
+        ("* FILTER @n>4 SORTBY 1 @n", 19, 10),
+        ("* FILTER @n>4 LIMIT 0 0", 19, 0),
+        ("* SORTBY 1 @n FILTER @n>4 LIMIT 0 0", 19, 0),
+        ("* FILTER @n>99", 0, 0),
+        ("* LIMIT 0 7 FILTER @n>4", 2, 2),
+        ("* FILTER @n<3 GROUPBY 1 @state", 2, 2),
+        ("* GROUPBY 1 @kind REDUCE MIN 1 @n AS m FILTER @m>0 LIMIT 0 1", 3, 1),
+        ("* GROUPBY 1 @kind REDUCE MIN 1 @n AS m FILTER @m>0 LIMIT 0 0", 3, 0),
+        ("'*=>[KNN 9 @v $v]' FILTER @n>4 LIMIT 0 1", 4, 1),
+        ("'*=>[KNN 9 @v $v]' FILTER @n>4 LIMIT 0 0", 4, 0),
+        ("* FILTER @rare>0||@n>4 LIMIT 0 1", 1, 1),
+        ("* FILTER @n!=5 APPLY @rare AS r LIMIT 0 1", 23, 1),
+    ],
+)
+def test_the_total_of_an_aggregation_counts_the_rows_after_its_filter(call, request_, total, rows):
+    reply = call(f"FT.AGGREGATE h {request_} DIALECT 2 PARAMS 2 v", VECTOR)
+    assert (reply[0], len(reply) - 1) == (total, rows)
+
+
+def test_a_filter_that_fails_for_a_needed_row_is_an_error(call):
+    assert is_error(call("FT.AGGREGATE h * FILTER @rare>0 LIMIT 0 2"), b"rare: has no value")
+
+
+def test_each_page_of_a_cursor_has_the_total_after_the_filter(call, monkeypatch):
+    monkeypatch.setattr(batches, "_FIRST_MATCHES", 2)
+    replies = [call("FT.AGGREGATE h * FILTER @n>8 WITHCURSOR COUNT 2")]
+    while replies[-1][1]:
+        replies.append(call(f"FT.CURSOR READ h {replies[-1][1]}"))
+    assert {page[0] for page, _ in replies} == {15}
+    assert [int(row[1]) for page, _ in replies for row in page[1:]] == [*range(9, COUNT)]
 
 
 def test_a_hybrid_query_may_give_its_number_of_queries(call):
