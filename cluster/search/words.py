@@ -22,10 +22,15 @@ LANGUAGES = frozenset((
 CONTROLS = bytes([*range(32), 127])
 """These separate words even after a backslash. Redis drops them, which joins two lines' words."""
 SEPARATORS = CONTROLS + b" !\"#$%&'()*+,-./:;<=>?@[]^`{|}~"
+WIDE_SPACE = (
+    rb"(?:\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8b\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80|\xef\xbb\xbf)"
+)
+"""Unicode's other white space in UTF-8, with the two zero-width spaces. It separates words like CONTROLS."""
 
+_WIDE_SPACE = re.compile(WIDE_SPACE)
 _TO_SPACES = bytes.maketrans(SEPARATORS, b" " * len(SEPARATORS))
 _MARK_CONTROLS = bytes.maketrans(CONTROLS, b"\1" * len(CONTROLS))
-_SEPARATOR = re.compile(rb"(?<!\\)[%b]" % re.escape(SEPARATORS))
+_SEPARATOR = re.compile(rb"(?<!\\)[%b]|%b" % (re.escape(SEPARATORS), WIDE_SPACE))
 _PUNCTUATION = re.compile(rb"(?<!\\)[%b]" % re.escape(SEPARATORS.removeprefix(CONTROLS)))
 
 _DOTLESS_I = "\u0131".encode()
@@ -89,6 +94,8 @@ def piece_end(text: bytes, start: int) -> int:
 
 def words_of(piece: bytes, is_turkish: bool = False) -> list[bytes]:
     """Returns the folded words. A backslash makes the next character part of a word."""
+    if not piece.isascii():
+        piece = _WIDE_SPACE.sub(b"\n", piece)
     if piece.find(b"\\") < 0:
         return folded_words(piece.translate(_TO_SPACES), is_turkish).split()
     # Meanwhile, byte 0 stands for an escaped backslash, and byte 1 for a separator.

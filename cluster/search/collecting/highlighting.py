@@ -18,10 +18,16 @@ from starling.cluster.search.query.tree import And, Nearest, Node, Optional, Or,
 from starling.cluster.search.ranking.statistics import word_hash
 from starling.cluster.search.schema import Field
 from starling.cluster.search.steps import Steps
-from starling.cluster.search.words import CONTROLS, SEPARATORS, piece_end, words_of
+from starling.cluster.search.words import CONTROLS, SEPARATORS, WIDE_SPACE, piece_end, words_of
 from starling.cluster.spec.errors import CommandError
 
-_WORD = re.compile(rb"(?:[^\\%b]++|\\[^%b]?)++" % (re.escape(SEPARATORS), re.escape(CONTROLS)))
+_WORD = re.compile(
+    rb"%b|(?:(?>[^\\%b\xc2\xe1-\xe3\xef]++|(?!%b)[\xc2\xe1-\xe3\xef]|\\(?:(?!%b)[^%b])?))++"
+    % (WIDE_SPACE, re.escape(SEPARATORS), WIDE_SPACE, WIDE_SPACE, re.escape(CONTROLS))
+)
+"""It also matches a wide space, which has no word, so that no match starts within one. Without the atomic
+group, early releases of Python 3.11 consume what a failed lookahead has read.
+"""
 _WORD_BYTES = 300
 _SHORT_BYTES = 1 << 16
 _BYTES_PER_WORK = 64
@@ -161,7 +167,7 @@ class Highlighter:
             stop = end if end - start < _SHORT_BYTES else min(piece_end(text, start), end)
             for found in _WORD.finditer(text, start, stop):
                 word = b"".join(words_of(found[0], is_turkish))
-                variants = self._variants.get(word, ())
+                variants = self._variants.get(word, ()) if word else ()
                 for each in variants:
                     if id_ in each.ids and (is_stemmed or not each.is_stem):
                         yield found.start(), found.end(), skipped, each.number, each.weight

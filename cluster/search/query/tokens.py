@@ -10,12 +10,14 @@ from itertools import islice
 
 from starling.cluster.search.query.options import QueryOptions
 from starling.cluster.search.query.tree import Pattern
+from starling.cluster.search.words import WIDE_SPACE
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 
 QUERY_BYTES_MAX = 1 << 20
 """Includes each use of a parameter, unless it is a vector."""
 TOKENS_MAX = 1 << 15
 """A query is parsed in one step, so this bounds the time that other clients wait."""
+_TOO_LONG = f"Query is too long: the limits are {QUERY_BYTES_MAX} bytes and {TOKENS_MAX} tokens"
 
 _ESCAPABLE = r"[\s!-/:-@\[-`{-~]"
 _LETTER = r"[0-9A-Za-z_\x80-\xff]"
@@ -26,6 +28,11 @@ _QUOTED = _SINGLE_QUOTED + "|" + _SINGLE_QUOTED.replace("'", '"')
 _ESCAPE = re.compile(rf"\\({_ESCAPABLE})".encode())
 _KEPT_BACKSLASH = re.compile(rb"\\(?![\s!-/:-@\[\]-`{-~])")
 _PHRASE_WORD = re.compile(rf"(?:{_LETTER}|\\.)+".encode(), re.DOTALL)
+_WIDE_SPACE = re.compile(WIDE_SPACE)
+_TAG_SET = r'\{(?:"(?:[^"\\]|\\.)*+"|[^\\}]|\\.)*+'
+_SPACE_OR_KEPT = re.compile(
+    rb"(\\?%b)|\\.|@%b\s*+:(?:\s*+%b)?" % (WIDE_SPACE, _WORD.encode(), _TAG_SET.encode()), re.DOTALL
+)
 
 
 def _token_pattern(*, is_legacy: bool) -> re.Pattern[bytes]:
@@ -60,6 +67,16 @@ def unescaped(text: bytes) -> bytes:
     return b"".join(_ESCAPE.split(text)) if _KEPT_BACKSLASH.search(text) else text.replace(b"\\", b"")
 
 
+def _with_ascii_spaces(text: bytes) -> bytes:
+    """Replaces wide spaces, except in field names and tags, which can contain them. Offsets stay the same."""
+    if text.isascii() or len(text) > QUERY_BYTES_MAX or not _WIDE_SPACE.search(text):
+        return text
+    text, count = _SPACE_OR_KEPT.subn(lambda m: b" " * len(m[0]) if m[1] else m[0], text, 2 * TOKENS_MAX)
+    if count == 2 * TOKENS_MAX:
+        raise CommandError(_TOO_LONG)
+    return text
+
+
 def error_with(message: bytes, *values: bytes) -> CommandError:
     return CommandError(message % tuple(value[:QUOTED_BYTES_MAX] for value in values))
 
@@ -72,6 +89,7 @@ class Tokens:
     def __init__(self, text: bytes, options: QueryOptions) -> None:
         self.is_legacy = options.dialect == 1
         self._options = options
+        text = _with_ascii_spaces(text)
         scanner = (_LEGACY_TOKEN if self.is_legacy else _TOKEN).finditer(text, 0, QUERY_BYTES_MAX)
         self._matches = list(islice(scanner, TOKENS_MAX + 1))
         self._bytes = self._count = 0
@@ -85,9 +103,7 @@ class Tokens:
         self._bytes += size_bytes
         self._count += count
         if self._bytes > QUERY_BYTES_MAX or self._count > TOKENS_MAX:
-            raise CommandError(
-                f"Query is too long: the limits are {QUERY_BYTES_MAX} bytes and {TOKENS_MAX} tokens"
-            )
+            raise CommandError(_TOO_LONG)
 
     def error(self, message: bytes = b"Syntax error") -> CommandError:
         """As in Redis, it has the next token's offset, and the last text up to there."""

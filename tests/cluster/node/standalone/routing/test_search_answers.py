@@ -13,6 +13,7 @@ pytestmark = pytest.mark.slow
 
 ID = 1234567890123456789
 COUNT = 24
+SPACES = "\x85\xa0\u1680\u2003\u200b\u2028\u202f\u205f\u3000\ufeff"
 FIELDS = {
     "body": "TEXT",
     "state": "TAG",
@@ -42,6 +43,9 @@ def call(request):
         values = f"state {('public', 'private')[n % 2]} kind k{n % 4} id {ID - n} n {n}"
         write("HSET", f"h:{n:02}", *values.split(), "v", struct.pack("<f", n))
     write("HSET", "h:00", "body", "hello\nworld\r\nagain\\\nend", "rare", "10")
+    call("FT.CREATE w PREFIX 1 w: SCHEMA body TEXT tag TAG")
+    for at, space in enumerate(SPACES):
+        write("HSET", f"w:{at}", "body", f"{space}café{space}b{at}\\{space}€", "tag", f"a{space}b")
     write("JSON.SET", "j:0", "$", f'{{"id":{ID},"f":0.1234567890123456}}')
     call("FT.CREATE a ON JSON PREFIX 1 a: SCHEMA $.ids AS id NUMERIC $.one AS one NUMERIC NOINDEX")
     for n in range(8):
@@ -52,6 +56,16 @@ def call(request):
 @pytest.mark.parametrize("query", ["hello", "world", "again", "end", '"hello world"'])
 def test_a_line_break_separates_words(call, query):
     assert call("FT.SEARCH h", query, "NOCONTENT") == [1, b"h:00"]
+
+
+@pytest.mark.parametrize("dialect", [1, 2])
+@pytest.mark.parametrize("at", range(len(SPACES)))
+def test_any_white_space_separates_words_but_not_tags(call, at, dialect):
+    space = SPACES[at]
+    marked = f"{space}<b>café</b>{space}<b>b{at}\\</b>{space}<b>€</b>".encode()
+    for query in (f"€ b{at} café", f'"café{space}b{at}{space}€"', f"@tag:{{a{space}b}} €{space}b{at} café"):
+        reply = call(f"FT.SEARCH w '{query}' RETURN 1 body HIGHLIGHT DIALECT {dialect}")
+        assert reply == [1, b"w:%d" % at, [b"body", marked]], query
 
 
 def test_a_word_after_a_line_break_is_highlighted(call):
