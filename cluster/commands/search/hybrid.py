@@ -5,27 +5,23 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from starling.cluster.commands.search.access import IndexReader, find_index, search_command
 from starling.cluster.commands.search.aggregate import open_cursor
 from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Prepared, share_of
-from starling.cluster.commands.search.slices import TIMED_OUT, Calls, run_steps
+from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.budget import Budget
 from starling.cluster.server.context import Context
-from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX
 from starling.protocol.resp.types import Reply, Status
 
 if TYPE_CHECKING:
     from starling.cluster.search.aggregation.cursors import Result
     from starling.cluster.search.hybrid.request import Hybrid
     from starling.cluster.search.indexing.index import Index
-
-_TIMEOUT_WARNINGS: Final[list[Reply]] = [
-    Status(b"%b (%b)" % (TIMED_OUT, each)) for each in (b"SEARCH", b"VSIM")
-]
 
 
 @search_command(
@@ -45,7 +41,7 @@ def ft_hybrid(ctx: Context, name: bytes, *args: bytes) -> Reply:
     timeout_ms = hybrid.request.options.timeout_ms
     if not ctx.server.is_sharded:
         reader = IndexReader(ctx, find_index(ctx, name, missing))
-        return run_steps(ctx, answer(reader), 0 if hybrid.own_timeout_ms else timeout_ms, reader.hold)
+        return run_steps(ctx, answer(reader), timeout_ms, reader.hold)
     if share := share_of(ctx):
         return share.query(missing, partial(_prepare, ctx, hybrid))
     return fan_out(ctx, answer, timeout_ms, argv)
@@ -70,16 +66,16 @@ def _answer(
     if hybrid.request.cursor_count is not None:
         return (yield from _cursors(ctx, argv, hybrid, source))
     began_ns, rows = ctx.clock.stopwatch_ns(), []
-    result = yield from _in_time(ctx, hybrid, _fuse(ctx, hybrid, source))
-    if result is not None and not hybrid.only_counts:
+    result = yield from _fuse(ctx, hybrid, source)
+    if not hybrid.only_counts:
         with closing(Budget(ctx.server.queries.memory)) as budget:
             budget.add(result.size_bytes)
             row_of, protocol = partial(_shown, hybrid.hidden), ctx.session.protocol
             rows = yield from take_rows(result, len(result.rows), protocol, budget, row_of, encodes=encodes)
     return {
-        Status(b"total_results"): 0 if result is None else result.total,
+        Status(b"total_results"): result.total,
         Status(b"results"): rows,
-        Status(b"warnings"): _TIMEOUT_WARNINGS if result is None else [],
+        Status(b"warnings"): [],
         Status(b"execution_time"): (ctx.clock.stopwatch_ns() - began_ns) / 1e6,
     }
 
@@ -103,24 +99,6 @@ def _fuse(ctx: Context, hybrid: Hybrid, source: IndexReader | FanOut) -> Calls[R
         )
 
 
-def _in_time(ctx: Context, hybrid: Hybrid, steps: Calls[Result]) -> Calls[Result | None]:
-    """Returns None once the request's own TIMEOUT has passed, for which clients expect a warning."""
-    if not hybrid.own_timeout_ms:
-        return (yield from steps)
-    deadline_ns = ctx.clock.stopwatch_ns() + hybrid.own_timeout_ms * 1_000_000
-    with closing(steps):
-        try:
-            while ctx.clock.stopwatch_ns() <= deadline_ns:
-                yield next(steps)
-        except StopIteration as end:
-            result: Result = end.value
-            return result
-        except CommandError as error:
-            if error.reply != TIMED_OUT:  # A shard's.
-                raise
-    return None
-
-
 def _cursors(ctx: Context, argv: list[bytes], hybrid: Hybrid, source: IndexReader | FanOut) -> Calls[Reply]:
     """As in Redis, WITHCURSOR fuses nothing, and gives a cursor over the results of each query."""
     text, vector = replace(hybrid.text, weight=1.0), replace(hybrid.vector, weight=1.0)
@@ -131,8 +109,7 @@ def _cursors(ctx: Context, argv: list[bytes], hybrid: Hybrid, source: IndexReade
             b"VSIM": (replace(text, count=0), vector),
         }.items():
             one = replace(hybrid, text=sides[0], vector=sides[1], constant=None)
-            if (result := (yield from _in_time(ctx, one, _fuse(ctx, one, source)))) is None:
-                return TIMED_OUT
+            result = yield from _fuse(ctx, one, source)
             budget.add(result.size_bytes)
             results[Status(name)] = result
     reply: dict[bytes, Reply] = {

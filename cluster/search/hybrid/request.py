@@ -64,7 +64,6 @@ class Hybrid:
     hidden: set[bytes] = field(default_factory=set)
     """The properties that the stages can use, but the reply leaves out."""
     only_counts: bool = False
-    own_timeout_ms: int = 0
 
     def names(self) -> set[bytes]:
         return {
@@ -88,13 +87,11 @@ class _HybridParser(RequestParser):
         options = self._request.options
         while self._at < len(self._args) and (end := options.take(self._args, self._at)) > self._at:
             self._at = end  # The node's settings come first.
-        default_ms, options.timeout_ms, options.dialect = options.timeout_ms, None, 2
+        options.dialect = 2
         self._query_count()
         self._search()
         self._vsim()
         self.parse()
-        hybrid.own_timeout_ms = options.timeout_ms or 0
-        options.timeout_ms = default_ms if options.timeout_ms is None else options.timeout_ms
         if match := _PARAMETER.fullmatch(hybrid.blob):
             if match[1] not in options.params:
                 raise CommandError(f"No such parameter `{printable(match[1])}`")

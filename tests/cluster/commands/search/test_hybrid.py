@@ -150,12 +150,12 @@ def test_a_cursor_for_each_query(local):
         assert ([row[1] for row in rows], next_cursor) == (list(expected), cursor)
 
 
-def test_its_own_timeout_gives_a_warning():
+def test_its_own_timeout_gives_an_error():
     node = SlowNode()
     node.other.call("FT.DROPINDEX", "i")
     node.other.call(*create())
     reply = node.client.call("FT.HYBRID", "i", "SEARCH", "tea", "VSIM", "@v", VECTOR, "TIMEOUT", "1")
-    assert (reply[b"results"], reply[b"warnings"][0]) == ([], b"Timeout limit was reached (SEARCH)")
+    assert reply == b"Timeout limit was reached"
     assert node.server.queries.memory.size_bytes == 0
 
 
