@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from starling.cluster.search.aggregation.expressions import Expression, Parser
@@ -19,7 +20,7 @@ def compile_filter(text: bytes, schema: Schema) -> Filter:
         raise CommandError(f"FILTER is limited to {FILTER_BYTES_MAX} bytes")
     budget = Budget(QueryMemory(lambda: 0))  # It only limits the work for one document.
     parser = Parser(text, budget)
-    expression = _parsed(parser)
+    strict, lenient = _parsed(parser), _parsed(Parser(text, budget, is_lenient=True))
     fields, is_json = schema.by_name, schema.is_json
     names = [name for name in parser.names if name in fields or not (is_json or name == b"__key")]
 
@@ -28,11 +29,13 @@ def compile_filter(text: bytes, schema: Schema) -> Filter:
         for name, value in zip(names, values, strict=True):
             if value is not None:
                 row[name] = json_value(value[0]) if is_json else value
-        budget.work = 0
-        try:
-            return bool(expression(row))
-        except CommandError:  # As for a missing field.
-            return None
+        with suppress(CommandError):  # As for a missing field.
+            budget.work = 0
+            return bool(strict(row))
+        with suppress(CommandError):
+            budget.work = 0
+            return None if lenient(row) else False
+        return False
 
     return Filter(text, tuple(fields[name].identifier if name in fields else name for name in names), accepts)
 

@@ -61,7 +61,9 @@ class Filter:
     identifiers: tuple[bytes, ...]
     """The hash fields or JSON paths that it reads."""
     accepts: Callable[[bytes, list[Any]], bool | None] = dataclasses.field(compare=False)
-    """Takes a key, and its values for `identifiers`. Returns None if the expression fails."""
+    """Takes a key, and its values for `identifiers`. Returns None if the key passes although a part of the
+    expression has failed, as `@deleted != 1` does without that field.
+    """
 
 
 @dataclass(frozen=True)

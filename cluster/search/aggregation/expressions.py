@@ -139,6 +139,13 @@ def _exists(operand: Expression, row: Row) -> Value:
     return 1.0
 
 
+def _unless_failed(condition: Expression, otherwise: float, row: Row) -> Value:
+    try:
+        return condition(row)
+    except CommandError:
+        return otherwise
+
+
 def _call(budget: Budget, name: bytes, operands: list[Expression], row: Row) -> Value:
     function, values = FUNCTIONS[name], [operand(row) for operand in operands]
     for at, (kind, value) in enumerate(zip(function.kinds, values, strict=False)):
@@ -153,9 +160,13 @@ def _call(budget: Budget, name: bytes, operands: list[Expression], row: Row) -> 
 
 
 class Parser:
-    """After parse(), `names` has the properties that it reads, and `tokens` estimates its work."""
+    """After parse(), `names` has the properties that it reads, and `tokens` estimates its work.
 
-    def __init__(self, text: bytes, budget: Budget) -> None:
+    If it `is_lenient`, an operand of `&&`, `||` or `!` that fails is false, and a `!=` that fails is true.
+    """
+
+    def __init__(self, text: bytes, budget: Budget, *, is_lenient: bool = False) -> None:
+        self._is_lenient = is_lenient
         self.names: dict[bytes, None] = {}
         self.tokens = 0
         self._budget = budget
@@ -183,18 +194,23 @@ class Parser:
             raise self._syntax_error()
         self._advance()
 
+    def _condition(self, expression: Expression, otherwise: float = 0.0) -> Expression:
+        return partial(_unless_failed, expression, otherwise) if self._is_lenient else expression
+
     def _logical(self, depth: int) -> Steps[Expression]:
         first, rest = (yield from self._binary(_COMPARISON, depth)), []
         while (token := self._token) in (b"&&", b"||"):
             self._advance()
-            rest.append((token == b"&&", (yield from self._binary(_COMPARISON, depth))))
-        return partial(_logical_chain, first, rest) if rest else first
+            rest.append((token == b"&&", self._condition((yield from self._binary(_COMPARISON, depth)))))
+        return partial(_logical_chain, self._condition(first), rest) if rest else first
 
     def _binary(self, lowest: int, depth: int) -> Steps[Expression]:
         first, rest = (yield from self._operand(depth)), []
         while (found := _OPERATORS.get(self._token)) and found[0] >= lowest:
             self._advance()
             rest.append((found[1], (yield from self._binary(found[0] + 1, depth))))
+        if rest and rest[-1][0] is _OPERATORS[b"!="][1]:
+            return self._condition(partial(_chain, first, rest), 1.0)
         return partial(_chain, first, rest) if rest else first
 
     def _operand(self, depth: int) -> Steps[Expression]:
@@ -220,7 +236,7 @@ class Parser:
             self._expect(b")")
             return inner
         if token == b"!":
-            inner = yield from self._binary(_COMPARISON, depth + 1)
+            inner = self._condition((yield from self._binary(_COMPARISON, depth + 1)))
             return lambda row: float(not inner(row))
         inner, sign = (yield from self._operand(depth + 1)), float(token + b"1")
         return lambda row: _arithmetic(operator.mul, sign, inner(row))

@@ -308,7 +308,6 @@ class Index:
             values = self._read(key)
             if values is not None and self._filter is not None:
                 count = len(contents.indexed)
-                # Redis indexes a key whose filter fails when it is written or loaded.
                 values = None if self._filter.accepts(key, values[count:]) is False else values[:count]
             if values is None:
                 self._remove(key)
@@ -353,7 +352,7 @@ class Index:
         self.contents.remove(key)
 
     def may_delete(self, key: bytes) -> bool:
-        """DD spares a key whose filter fails, which need not be a document in Redis."""
+        """DD spares a key that lacks what its filter reads, since it may be unrelated to the index."""
         values = None if self._filter is None else self._read(key)
         if values is None or self._filter is None:
             return True

@@ -24,18 +24,33 @@ def test_a_document_follows_a_field_outside_the_schema(local):
     assert sorted(run(local, "FT.DROPINDEX i DD", "KEYS *")) == [b"a", b"c"]
 
 
-def test_a_key_is_indexed_if_its_filter_fails(local):
-    run(local, "HSET a t x", "FT.CREATE i FILTER @deleted!=1 SCHEMA t TAG", "HSET b t x", "HSET c deleted 1")
-    assert found(local) == [b"a", b"b"]
+@pytest.mark.parametrize(
+    ("text", "is_indexed"),
+    [
+        ("@state=='public'", False),
+        ("@age<18", False),
+        ("@t>=18", False),
+        ("startswith(@state,'p')", False),
+        ("@t=='x'&&@active", False),
+        ("@state=='public'||@t=='y'", False),
+        ("@state=='public'||@t=='x'", True),
+        ("@deleted!=1", True),
+        ("!@deleted&&!(@age<18)", True),
+    ],
+)
+def test_a_condition_that_fails_is_false_unless_it_is_negative(local, text, is_indexed):
+    run(local, "HSET a t x", f"FT.CREATE i FILTER {text} SCHEMA t TAG", "HSET b t x")
+    assert found(local) == [b"a", b"b"] * is_indexed
 
 
 @pytest.mark.parametrize("count", [2, deletion.ATOMIC_KEYS_MAX + 1])
-def test_dd_spares_the_keys_whose_filter_fails(count):
+@pytest.mark.parametrize("text", ["@type=='book'", "@type!='film'"])
+def test_dd_spares_the_keys_whose_filter_fails(count, text):
     call = standalone(1)[0].hosts[0].call
     for number in range(count):
         call("HSET", f"book:{number}", "type", "book")
     call("HSET", "session", "token", "x")
-    call("FT.CREATE", "i", "FILTER", "@type=='book'", "SCHEMA", "type", "TAG")
+    call("FT.CREATE", "i", "FILTER", text, "SCHEMA", "type", "TAG")
     assert (call("FT.DROPINDEX", "i", "DD"), call("KEYS", "*")) == (b"OK", [b"session"])
 
 
