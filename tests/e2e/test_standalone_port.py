@@ -206,4 +206,4 @@ def test_passwords_acls_client_kill_and_maxclients_apply_through_a_relay(start, 
     until("them to be freed", lambda: all(each["cmd"] != "hello" for each in admin.client_list()))
     admin.config_set("maxclients", 1)
     with dial(nodes.relay) as sock:
-        assert read_all(sock) == b"-ERR max number of clients reached\r\n"
+        assert read_all(sock) == b"-MASTERDOWN max number of clients reached\r\n"

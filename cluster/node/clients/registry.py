@@ -207,6 +207,8 @@ class Clients:
 
     def too_many_error(self, origin: ClientOrigin = PLAIN_ORIGIN) -> bytes:
         """Returns the error for a client that exceeds maxclients or the descriptor limit."""
+        if origin.is_standalone and origin.stream is None:  # phpredis would take ERR for a write's result.
+            return b"-MASTERDOWN max number of clients reached\r\n"
         if self.host.options.cluster_enabled and not (origin.is_standalone or origin.is_sentinel):
             return b"-ERR max number of clients + cluster connections reached\r\n"
         return b"-ERR max number of clients reached\r\n"

@@ -21,7 +21,12 @@ Address: TypeAlias = tuple[str, int]
 
 _IDLE_S = 0.9
 """A server's `timeout` closes no connection sooner than this."""
-_LAST_REPLIES = ("ERR max number of clients", "ERR Protocol error", "DENIED")
+_LAST_REPLIES = (
+    "ERR max number of clients",
+    "MASTERDOWN max number of clients",
+    "ERR Protocol error",
+    "DENIED",
+)
 """The errors after which a server closes the connection."""
 
 

@@ -64,7 +64,7 @@ def test_clients_that_gave_up_on_a_hung_shard_make_room_at_maxclients():
     port.owner.world.pause()
     for client in clients:
         client.send("GET", port.key).close()
-    assert port.cluster.plain().call("PING") == b"ERR max number of clients reached"
+    assert port.cluster.plain().call("PING") == b"MASTERDOWN max number of clients reached"
     port.cluster.run(1100)
     assert port.cluster.plain().call("PING") == b"PONG"
 

@@ -106,7 +106,7 @@ def test_the_primarys_limits_apply_to_relayed_clients(cluster):
     assert first.call("CONFIG", "SET", "maxclients", 3, "timeout", 2) == b"OK"  # Two are the replicas.
     for host in cluster.hosts:
         refused = Client(cluster, host)
-        assert (refused.reply(), refused.reply()) == (b"ERR max number of clients reached", None)
+        assert (refused.reply(), refused.reply()) == (b"MASTERDOWN max number of clients reached", None)
     cluster.until(lambda: first.is_closed, 4000)
     assert Client(cluster, cluster.replica).call("PING") == b"PONG"
 
@@ -114,7 +114,7 @@ def test_the_primarys_limits_apply_to_relayed_clients(cluster):
 def test_a_relay_limits_its_own_connections(cluster):
     cluster.replica.call("CONFIG", "SET", "maxclients", "1")
     assert Client(cluster, cluster.replica).call("PING") == b"PONG"
-    assert Client(cluster, cluster.replica).reply() == b"ERR max number of clients reached"
+    assert Client(cluster, cluster.replica).reply() == b"MASTERDOWN max number of clients reached"
 
 
 def test_a_tunnel_needs_a_fresh_proof_of_membership(cluster):

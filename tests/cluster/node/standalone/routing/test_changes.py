@@ -249,4 +249,4 @@ def test_maxclients_counts_a_client_only_on_its_entry_node():
     for host in cluster.hosts * 2:
         assert cluster.plain(host).call("MGET", *cluster.shard_keys()) == [None] * 3
     clients = [cluster.plain(), cluster.plain()]
-    assert clients[1].reply() == b"ERR max number of clients reached"
+    assert clients[1].reply() == b"MASTERDOWN max number of clients reached"
