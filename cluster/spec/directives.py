@@ -446,7 +446,9 @@ class Directives:
     masteruser = Text(secret=True, alias="primaryuser")
     """The ACL user that a replica authenticates as."""
     masterauth = Text(secret=True, alias="primaryauth")
-    """The password that a replica authenticates with. Defaults to `$STARLING_MASTERAUTH`."""
+    """The password that a replica authenticates with. Defaults to `$STARLING_MASTERAUTH`. The members of a
+    cluster need none if they have the same `requirepass`.
+    """
     masterauth_file = SecretFile()
     """File that holds `masterauth`. See docs/security.md."""
     replica_serve_stale_data = Boolean(default=True, alias="slave-serve-stale-data")

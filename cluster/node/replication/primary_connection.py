@@ -260,7 +260,7 @@ class PrimaryConnection:
         return self._stored.offset()
 
     def member_login(self) -> list[bytes]:
-        return self._server.users.member.request
+        return self._server.users.member.request_for(self._server.options)
 
     def describe_data(self) -> bytes:
         return describe_data(self._server).encode()

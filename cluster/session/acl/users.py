@@ -55,7 +55,7 @@ class Users:
 
     def log_in(self, name: bytes, password: bytes) -> User | None:
         """Returns the user that AUTH with these arguments selects, or None if they are wrong."""
-        if name == MEMBER and self.member.accepts(password):
+        if name == MEMBER and self.member.accepts(password, self.default):
             return self.member.user
         user = self._users.get(name)
         return user if user is not None and user.accepts_password(password) else None

@@ -231,7 +231,11 @@ class Changes:
             return
         values = read_settings(self.client).values
         if DIRECTIVE in values and USER in values:
-            user, password = (values[DIRECTIVE].get(name, "") for name in ("masteruser", "masterauth"))
+            directives = values[DIRECTIVE]
+            user, password = (directives.get(name, "") for name in ("masteruser", "masterauth"))
+            is_starling = "masterauth-file" in directives
+            if not password and is_starling and directives.get("cluster-enabled") == "yes":
+                user, password = "", directives.get("requirepass", "")
             if not accepts(values[USER].get(user or "default"), password):
                 self._warn("Replicas cannot reconnect until you set masterauth, and masteruser if needed")
 

@@ -105,7 +105,7 @@ class PeerConnection:
         self._is_closed = False
         self._buffer = b""
         options = self._options = server.options
-        self._member_login = server.users.member.request
+        self._member_login = server.users.member.request_for(options)
         logins = [self._member_login] if self._member_login else _login(options)
         self._requests = [*logins, [b"REPLCONF", OPTION, *request]]
         """The requests whose replies have not arrived."""
@@ -143,7 +143,7 @@ class PeerConnection:
 
     def _replied(self, line: bytes) -> None:
         if self._requests.pop(0) is self._member_login and line.startswith(b"-WRONGPASS"):
-            self._requests[:0] = _login(self._options)  # The peer lacks the shared state.
+            self._requests[:0] = _login(self._options)  # The peer lacks the shared state, or has no password.
         elif line != b"+OK":
             self.close()
             self._on_reply(parse_reason(line.removeprefix(b"-")) or "Invalid reply")

@@ -8,8 +8,10 @@ import pytest
 
 from starling.cluster.session.acl.member import MEMBER, renewed
 from tests.cluster.node.migration.moving import Moving
-from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.replication.shard import KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import config_set
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -106,3 +108,78 @@ def test_links_stay_up_and_are_made_again_after_the_first_shared_change(change):
     reconnect()
     assert call("RPUSH", KEY, "b") == 2
     assert call("ACL", "LOG") == []
+
+
+def as_default(cluster, host, *args):
+    with closing(cluster.client(host.host)) as client:
+        assert client.call("AUTH", "secret") == b"OK"
+        return client.call(*args)
+
+
+def test_with_only_requirepass_a_failed_primary_returns_as_a_replica():
+    shard = Shard()
+    shard.changed["requirepass"] = "secret"
+    config_set(shard.hosts, "requirepass", "secret")
+    shard.primary.crash()
+    shard.until(lambda: shard.replica.node.core.me.owned, 30_000)
+    shard.settle()
+    assert as_default(shard, shard.replica, "RPUSH", KEY, "a") == 1
+    shard.primary.start()
+    shard.settle()
+    assert shard.primary.node.core.me.is_replica
+    assert shard.primary.node.server.stored_count() == 1
+
+
+def test_with_only_requirepass_slots_move():
+    moving = Moving()
+    moving.fill(5)
+    config_set(moving.cluster.hosts, "requirepass", "secret")
+    as_default(moving.cluster, moving.target, "CLUSTER", "MIGRATION", "IMPORT", "0", "10")
+    moving.until(lambda: moving.owners() == {id_of(moving.target)})
+    assert moving.stored(moving.target) == 5
+
+
+def test_with_only_requirepass_a_replica_syncs_from_a_primary_that_has_no_password_yet():
+    shard = Shard()
+    config_set([shard.replica], "requirepass", "secret")
+    assert shard.primary.call("CLIENT", "KILL", "TYPE", "replica") == 1
+    shard.write()
+    shard.settle()
+    assert shard.replica.node.server.stored_count() == 1
+
+
+def login_for(local, password):
+    """Returns what a member with this requirepass sends."""
+    assert local.call("CONFIG", "SET", "requirepass", password) == b"OK"
+    return local.server.users.member.request_for(local.server.options)
+
+
+def test_the_login_from_requirepass_hides_the_password_and_gives_no_other_access(local):
+    login = login_for(local, "secret")
+    assert b"secret" not in b"".join(login)
+    assert local.call("AUTH", login[2]).startswith(b"WRONGPASS")
+    assert local.call(*login) == b"OK"
+    assert local.call("GET", "k").startswith(b"NOPERM")
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_valid"),
+    [
+        (">new", True),
+        (">new <secret", False),
+        ("off", False),
+        ("nopass", False),
+        ("-psync", False),
+        ("-replconf", False),
+    ],
+)
+def test_that_login_is_valid_only_while_the_password_could_replicate(local, rules, is_valid):
+    login = login_for(local, "secret")
+    local.server.users.set(b"default", rules.encode().split())
+    assert (local.server.users.log_in(*login[1:]) is not None) == is_valid
+
+
+def test_that_login_ends_once_the_members_have_secrets(local):
+    login = login_for(local, "secret")
+    local.server.users.member.set_secrets(SECRETS)
+    assert local.call(*login).startswith(b"WRONGPASS")

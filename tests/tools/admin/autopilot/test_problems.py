@@ -160,7 +160,6 @@ def test_a_restarted_primary_whose_replica_has_newer_data_but_may_not_fail_over(
 @pytest.mark.parametrize(
     ("settings", "cause"),
     [
-        ({"requirepass": "PASSWORD"}, "masterauth is not set"),
         ({"requirepass": "PASSWORD", "masterauth": "wrong"}, "rejects the password in masterauth"),
         ({"masterauth": "PASSWORD"}, "has no requirepass"),
     ],
@@ -177,6 +176,17 @@ def test_founding_names_the_reason_why_the_replicas_are_refused(starling, monkey
     starling(cluster, command.removeprefix("starling "), code=0)
     wait_stable(cluster)
     assert not status_of(starling, cluster)["problems"]
+
+
+def test_a_replica_without_a_login_is_explained(starling, monkeypatch):
+    monkeypatch.setenv("REDISCLI_AUTH", "PASSWORD")
+    shard = Shard()
+    for host in shard.hosts:
+        assert host.call("ACL", "SETUSER", "default", ">PASSWORD") == b"OK"
+    shard.restart(shard.replica)
+    assert shard.replica.call("ACL", "SETUSER", "default", ">PASSWORD") == b"OK"
+    shard.run(8000)
+    assert "masterauth is not set" in starling(shard, f"status {at(shard.primary)}").out
 
 
 def test_a_replica_without_the_permission_or_without_a_route_is_explained(starling):

@@ -46,6 +46,13 @@ def test_drift_is_named_everywhere_without_secrets(starling, manual):
     assert not re.search("hunter|[0-9a-f]{64}", text)
 
 
+def test_only_a_password_that_is_not_in_requirepass_needs_masterauth(starling):
+    cluster = SimCluster(1, 6)
+    cluster.form(3)
+    assert "masterauth" not in starling(cluster, f"config set {FIRST} requirepass pw", code=0).out
+    assert "masterauth" in starling(cluster, f"acl setuser {FIRST} default resetpass >new -a pw", code=0).out
+
+
 def test_different_secrets_have_different_labels_throughout_an_output(starling, manual):
     for name, password in (("a", "one"), ("b", "two"), ("c", "one")):
         starling(manual, f"acl setuser {FIRST} {name} >{password}", code=0)
