@@ -115,6 +115,15 @@ def test_a_flush_drops_the_indexes_with_the_first_shard_and_a_reset_forgets_them
     assert (names(first), names(third)) == ([b"idx"], [])
 
 
+def test_with_write_acks_a_failover_does_not_undo_the_drop_of_a_flush():
+    shards = Shards(6, cluster_write_acks="1")
+    shards.run(4000)
+    first, second = shards.hosts[:2]
+    assert (first.call("FLUSHALL"), names(second)) == (b"OK", [b"idx"])
+    first.crash()
+    shards.until(lambda: not any(map(names, shards.alive())), 20_000)
+
+
 @pytest.mark.parametrize("rules", [("resetkeys", "~other:*"), ("-@search",), ("off",)])
 def test_the_rules_of_each_shard_apply(rules):
     shards = Shards()
