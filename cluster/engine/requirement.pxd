@@ -3,5 +3,5 @@ cimport cython
 
 @cython.final
 cdef class Requirement:
-    cdef public long long aof_bytes, offset, request_ms, deadline_ms, commands
+    cdef public long long aof_bytes, offset, request_ms, deadline_ms
     cdef public bint writes, may_have_written, redirects, is_lenient

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.engine.failed_transactions import error_per_command
-
 # A MIGRATE source recognises these errors by their first words (UNCONFIRMED in migrate.py), also across
 # releases, so their text must not change.
 WRITE_TIMEOUT_ERROR: Final = (
@@ -30,30 +28,19 @@ class Requirement:
       configured number of replicas.
     - `is_lenient`: no error may take its place, so it is sent even if the disk fails.
     - `deadline_ms`: when the wait for replicas ends with an error. A slow disk alone causes none.
-    - `commands`: for EXEC, how many errors the client needs in an array, or 0 for a plain error.
     """
 
     def __init__(self, aof_bytes: int) -> None:
         self.aof_bytes = aof_bytes
         self.offset, self.request_ms, self.deadline_ms = -1, 0, NEVER
         self.writes = self.may_have_written = self.redirects = self.is_lenient = False
-        self.commands = 0
-
-    def for_commands(self, count: int) -> Requirement:
-        """Returns a copy, because other replies may share this requirement."""
-        need = Requirement(self.aof_bytes)
-        need.offset, need.request_ms, need.deadline_ms = self.offset, self.request_ms, self.deadline_ms
-        need.writes, need.may_have_written = self.writes, self.may_have_written
-        need.redirects, need.is_lenient, need.commands = self.redirects, self.is_lenient, count
-        return need
 
     def timeout_error(self) -> bytes:
-        error = WRITE_TIMEOUT_ERROR if self.writes or self.may_have_written else READ_TIMEOUT_ERROR
-        return error_per_command(error, self.commands)
+        return WRITE_TIMEOUT_ERROR if self.writes or self.may_have_written else READ_TIMEOUT_ERROR
 
     def disk_error(self, reason: str) -> bytes:
         if self.writes or self.may_have_written:
             text = f"{WRITE_NOT_STORED} ({reason}). It may have been applied, and may still be lost."
         else:
             text = f"MISCONF The reply could show a write that is not stored ({reason})."
-        return error_per_command(f"-{text}\r\n".encode(), self.commands)
+        return f"-{text}\r\n".encode()

@@ -137,8 +137,7 @@ class _Transactions:
             if self.writable_s or self.is_stopped:
                 return
             try:
-                # In lower case, a failed EXEC gets one error, which the client raises.
-                self._client.call_all([("MULTI",), *(("SADD", key, number) for key in self.keys), ("exec",)])
+                self._client.call_all([("MULTI",), *(("SADD", key, number) for key in self.keys), ("EXEC",)])
             except UnreachableError:
                 self.closed_s = self.closed_s or time.monotonic()
             except ServerError as error:

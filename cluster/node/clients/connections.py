@@ -9,7 +9,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Protocol, cast
 
-from starling.cluster.engine.failed_transactions import needs_error_per_command
 from starling.cluster.engine.requirement import Requirement
 from starling.cluster.engine.routed import CANCEL, CONTROL
 from starling.cluster.engine.sentinel_checks import SUBSCRIPTIONS_MAX
@@ -475,8 +474,6 @@ class ClientConnection(WaitingConnection):
             if need is not None and clients.server.replication.aof_failed:
                 need, reply = self._after_disk_error(need, reply)
             if need is not None:
-                if type(reply) is list and needs_error_per_command(session, argv):
-                    need = need.for_commands(len(reply))
                 clients.waiting.add(self)
         size = replies.add(reply, session.protocol, need)
         if clients.server.slot_stats.is_enabled:

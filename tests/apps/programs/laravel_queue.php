@@ -1,6 +1,6 @@
 <?php
 // Usage: laravel_queue.php HOST PORT QUEUE. Reads one action per line, and prints one line for each:
-//   push NAME, later NAME, bulk NAME: "queued", or the message of the exception
+//   push NAME, later NAME: "queued", or the message of the exception
 //   flush: flushes the cache, which is in database 1 by default
 //   work: the names of the jobs that have run until the queue was empty
 
@@ -42,9 +42,6 @@ while ($line = fgets(STDIN)) {
         } elseif ($action === 'flush') {
             (new RedisStore($redis, '', 'cache'))->flush();
             echo "flushed\n";
-        } elseif ($action === 'bulk') {
-            $queue->bulk(['Record'], $job);
-            echo "queued\n";
         } else {
             $action === 'push' ? $queue->push('Record', $job) : $queue->later(0, 'Record', $job);
             echo "queued\n";

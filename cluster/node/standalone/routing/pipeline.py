@@ -209,8 +209,7 @@ class Pipeline:
             return False
         if not request.is_done and request is not self.replies.begun and is_error(request.reply):
             return False  # Only its end shows whether the request must be resent.
-        # The error of a transaction can be the last element of an array.
-        if not self.may_resend and request.reply and request.reply[-1].startswith(_ENDING, 1):
+        if not self.may_resend and request.reply and request.reply[0].startswith(_ENDING, 1):
             self._session.close_after_reply = True
         if not self._take(request, out):
             return False

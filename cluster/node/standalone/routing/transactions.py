@@ -10,7 +10,6 @@ from functools import reduce
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry, merge_slots
-from starling.cluster.engine.failed_transactions import needs_error_per_command
 from starling.cluster.engine.routed import CONTROL, UNWATCH
 from starling.cluster.node.standalone.routing.node_stream import NodeStream
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
@@ -80,8 +79,6 @@ class Transactions:
         self._server.watches.forget(self._session)
         reply = yield from self._execute(argv, queue, sources)
         self.release_watches()
-        if is_error(reply) and queue and needs_error_per_command(self._session, argv):
-            return to_array([reply] * len(queue))
         has_run = not is_error(reply) and reply != to_pieces(NULL_ARRAY, self._session.protocol)
         if has_run and any(entry.name == "select" for entry, _ in queue):
             set_has_database(self._session, has_database=True)  # SELECT itself ran on another node.

@@ -65,7 +65,7 @@ def test_a_write_of_several_values_needs_one_slot(client, line):
     assert before.startswith(b"CROSSSLOT")
     assert b"standalone-split-transactions" in before
     assert stored == b"OK"
-    assert ask(client, "MULTI", line % "b", "exec")[-1].startswith(b"CROSSSLOT")
+    assert ask(client, "MULTI", line % "b", "EXEC")[-1].startswith(b"CROSSSLOT")
     assert ask(client, "EXISTS {a}1 {a}2 b", "DEL {a}1 {a}2 b") == [2, 2]
 
 
@@ -114,7 +114,7 @@ def test_a_refusal_names_the_remedy_and_changes_nothing(client, line, text):
 
 def test_a_transaction_runs_whole_or_not_at_all(client):
     assert ask(client, "MULTI", "INCR a", "PING", "INCR {a}b", "EXEC")[-1] == [1, b"PONG", 1]
-    assert ask(client, "MULTI", "INCR a", "INCR b", "exec")[-1].startswith(b"CROSSSLOT")
+    assert ask(client, "MULTI", "INCR a", "INCR b", "EXEC")[-1].startswith(b"CROSSSLOT")
     assert ask(client, "MULTI", "INCR a", "FLUSHALL", "EXEC")[-1].startswith(b"EXECABORT")
     assert ask(client, "MULTI", "INCR a", "DISCARD", "MULTI", "EXEC", "GET a")[-2:] == [[], b"1"]
 
