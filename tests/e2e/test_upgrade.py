@@ -7,7 +7,6 @@ import os
 import re
 import time
 from collections import Counter
-from functools import partial
 from contextlib import closing, suppress
 from functools import partial
 from itertools import pairwise

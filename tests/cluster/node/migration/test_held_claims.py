@@ -4,7 +4,6 @@ from itertools import count
 
 import pytest
 
-from starling.protocol.gossip.codec import decode
 from starling.protocol.gossip.messages import ClaimFact, Rumors, Update
 from starling.protocol.resp.types import OK
 from tests.cluster.node.simulated import formed_cluster, owns_slots
@@ -12,21 +11,21 @@ from tests.cluster.node.simulated import formed_cluster, owns_slots
 SLOTS = 10
 
 
-def lose_first_claim(network, claimant, receiver, slot):
-    """Drops the first datagram that tells `receiver` of the slot's new owner."""
-    send = network.send_datagram
+def lose_first_claim(claimant, receiver, slot):
+    """Drops the first message that tells `receiver` of the slot's new owner."""
+    bus = receiver.node.cluster.bus
+    receive = bus._receive
 
-    def filtered(data, source, target):
-        message = decode(data)
+    def filtered(source, message):
         facts = [message.claim] if isinstance(message, Update) else []
         facts += [rumor.fact for rumor in message.rumors] if isinstance(message, Rumors) else []
         owners = [fact.node_id for fact in facts if isinstance(fact, ClaimFact) and fact.slots >> slot & 1]
-        if target[0] == receiver.host and claimant.node_id in owners:
-            network.send_datagram = send
+        if claimant.node_id in owners:
+            bus._receive = receive
         else:
-            send(data, source, target)
+            receive(source, message)
 
-    network.send_datagram = filtered
+    bus._receive = filtered
 
 
 @pytest.mark.parametrize("is_lossy", [False, True])
@@ -42,7 +41,7 @@ def test_moved_keys_survive_a_failover_of_the_source_while_the_target_is_down(is
         slot = str(source.call("CLUSTER", "KEYSLOT", key))
         if is_lossy and key == keys[-1]:
             cluster.run(300)
-            lose_first_claim(cluster.network, target, successor, int(slot))
+            lose_first_claim(target, successor, int(slot))
         assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == OK
         assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == OK
         assert source.call("MIGRATE", target.host, str(target.port), key, "0", "1000") == OK

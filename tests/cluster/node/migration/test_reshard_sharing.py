@@ -60,10 +60,14 @@ def test_the_first_slot_spreads_at_once_and_the_last_within_a_period(cluster, co
 
 
 def test_all_nodes_agree_once_a_tool_has_listed_their_views(cluster):
+    def sees_old_claim():
+        return [host.core.peers[cluster.hosts[0].node_id].claims >> 11 & 1 for host in cluster.hosts]
+
     move(cluster, 12)
-    assert len(owners(cluster, 11)) == 2
+    assert any(sees_old_claim())
     for host in cluster.hosts:
         host.call("CLUSTER", "NODES")
+    assert not any(sees_old_claim())
     assert owners(cluster, 11) == {cluster.hosts[1].node_id}
 
 
