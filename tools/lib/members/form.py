@@ -156,8 +156,9 @@ def wait_until_met(
     except WaitTimeoutError as error:
         raise WaitTimeoutError(
             f"{error}. Nodes connect through their cluster bus ports, such as {bus_port}. Check that no "
-            "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip). A "
-            "self-managing cluster also refuses a node that lacks its password, and logs that"
+            "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip). Nodes "
+            "also refuse a node that lacks their password, or one on another host in protected mode. Their "
+            "logs then say what to set"
         ) from error
 
 

@@ -93,8 +93,9 @@ def test_rejected_meet_is_reported() -> None:
 def test_nodes_that_cannot_meet_are_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     fake = empty_nodes(1, 2, 3)
     monkeypatch.setattr(FakeClient, "_cluster_meet", lambda *_: b"OK")
-    with pytest.raises(AdminError, match=r"knows 1 of 3\. .* cluster bus ports, such as 10001\. "):
+    with pytest.raises(AdminError, match=r"knows 1 of 3\. .* cluster bus ports, such as 10001\. ") as raised:
         form_all(fake, 0, meet_timeout_s=0.01)
+    assert "Nodes also refuse a node that lacks their password" in str(raised.value)
     assert sorted(fake.sent("CLUSTER RESET HARD")) == [1, 2, 3]
     for port in fake.nodes:
         require_empty(fake.client((HOST, port)))
