@@ -19,6 +19,7 @@ from starling.tools.lib.client.connection import info
 from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
 from tests.e2e.mixed_features import Features
+from tests.support.server_process import STARLING
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
@@ -94,6 +95,15 @@ def test_a_cluster_with_only_a_password_closes_its_bus_after_the_last_upgrade(cl
     assert (writer.errors, writer.lost()) == ([], [])
     assert "open-bus" not in cluster.starling("check", cluster.address)
     cluster.check_publish(*cluster.ports[:2])
+
+
+@pytest.mark.parametrize("cluster", [{"replicas": 0}], indirect=True)
+def test_a_node_of_this_release_can_be_added_before_the_bus_has_closed(cluster, launch, by_tls):
+    if by_tls:
+        pytest.skip("a bus with TLS is never open")
+    new = launch(STARLING, "--cluster-enabled", "yes")
+    assert "joined as a primary" in cluster.starling("add-node", new.address, cluster.address)
+    assert cluster.info(cluster.port)["cluster_known_nodes"] == "4"
 
 
 @pytest.mark.timeout(900)

@@ -1,17 +1,22 @@
-"""Gives a new node the shared passwords, without which a self-managing cluster would refuse it."""
+"""Gives a new node the shared passwords, without which the cluster bus would refuse it."""
 
 from __future__ import annotations
 
 from starling.tools.lib.client.connection import Client, ServerError, config
-from starling.tools.lib.nodes.topology import view
+from starling.tools.lib.nodes.topology import cluster_info, view
 from starling.tools.lib.settings.copying import command_for
 from starling.tools.lib.settings.state import USER, parse_values, read_shared
 from starling.tools.lib.settings.values import is_open
 
 
-def has_open_bus(client: Client) -> bool:
+def _lacks_bus_secret(client: Client) -> bool:
     """Whether this is known to be a Starling node with neither cluster-secret nor tls-cluster."""
     return config(client, "cluster-secret") == "" and config(client, "tls-cluster") == "no"
+
+
+def has_open_bus(client: Client) -> bool:
+    """Whether this Starling node still uses the plaintext bus of release 1.4."""
+    return _lacks_bus_secret(client) and "cluster_bus_closed" not in cluster_info(client)
 
 
 def needs_login(client: Client) -> bool:
@@ -25,7 +30,7 @@ def copy_shared_passwords(member: Client, new_node: Client) -> None:
     A node that would serve the data without a login gets none.
     """
     try:
-        shared = read_shared(member, "USER") if has_open_bus(member) else {}
+        shared = read_shared(member, "USER") if _lacks_bus_secret(member) else {}
         if not shared or any("handshake" not in each.flags for each in view(new_node)[1:]):
             return
         was_open = not needs_login(new_node)
