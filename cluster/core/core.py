@@ -234,9 +234,9 @@ class Core:
         self.member_keys.update(keys, removed_ids)
         self._settle()
 
-    def note_password_refusal(self, now_ms: int, *, is_ours: bool) -> None:
+    def note_refusal(self, now_ms: int, obstacle: str) -> None:
         """Notes that the bus has refused a peer or was refused, which explains why a node has not joined."""
-        self._components.membership.password_check.note_refusal(now_ms, is_ours=is_ours)
+        self._components.membership.password_check.note_refusal(now_ms, obstacle)
 
     # Before and after each input
 

@@ -57,8 +57,7 @@ class Candidates:
     def record(self, source: Address, hello: Hello) -> None:
         """Notes the Hello that this blank node has received."""
         ours = self._seeds.standing()
-        is_fit = hello.standing.phase is Phase.BLANK and not difference(ours, hello.standing)
-        if not (is_fit and self._password_check.admits(source, hello)):
+        if hello.standing.phase is not Phase.BLANK or difference(ours, hello.standing):
             self._candidates.pop(hello.sender, None)
             return
         known = self._candidates.get(hello.sender)

@@ -245,10 +245,7 @@ class Discovery:
             case HelloAck():
                 self._receive_answer(source, message)
             case FirstLayout() if self._settings.seeds:
-                # Every attempt needs all seeds, so it is enough that they check the founder.
-                is_seed = self._management.is_blank and self._me.node_id in message.seed_ids
-                if not is_seed or self._password_check.admits(source, message):
-                    self._founding.install(message)
+                self._founding.install(message)
             case PasswordRequest():
                 self._password_check.receive_request(source, message)
             case PasswordProof():

@@ -1,7 +1,7 @@
 """Keeps a node that knows none of its passwords out of a self-managing cluster.
 
-A member gets all data and passwords, and can change them. So a node's Meet, Welcome, Hello or FirstLayout has
-no effect until it has answered a PasswordRequest. All of those are repeated, so this needs no timer.
+A member gets all data and passwords, and can change them. So a node's Meet or Welcome has no effect until it
+has answered a PasswordRequest. Both are repeated, so this needs no timer.
 
 It serves only the open bus of a cluster that may have members of release 1.4, where messages can be forged.
 
@@ -19,30 +19,16 @@ from typing import Final
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.standing import address_of, reply
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.discovery import (
-    FOUNDING_NODES_MAX,
-    PROOFS_MAX,
-    Hello,
-    PasswordProof,
-    PasswordRequest,
-)
+from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, PROOFS_MAX, PasswordProof, PasswordRequest
 from starling.protocol.gossip.messages import Meet, Message
 
-SILENCE_MS: Final = 3000
-"""A node that has sent no proof for this long is refused."""
 REFUSAL_MS: Final = 3000
 """A refusal stands for this long unless it is repeated."""
 LOG_PERIOD_MS: Final = 60_000
 
 _PROOF_BYTES: Final = 32
 _REMEDY: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
-
-
-@dataclass(slots=True)
-class _Applicant:
-    asked_ms: int
-    proofs: frozenset[bytes] | None = None
-    next_log_ms: int = 0
+LACKS_PASSWORD: Final = f"is refused, and needs {_REMEDY}"
 
 
 def _proof(password_hash: bytes, prover_id: str, verifier_id: str) -> bytes:
@@ -61,20 +47,31 @@ class PasswordCheck:
     _management: parts.Management
 
     def __post_init__(self) -> None:
-        self._applicants: dict[str, _Applicant] = {}
-        self._refusing_until_ms = self._refused_until_ms = 0
-        self._next_log_ms = self._next_warning_ms = 0
+        self._proofs: dict[str, frozenset[bytes] | None] = {}
+        """By id, the answers of the nodes that were asked."""
+        self._obstacle = ""
+        self._failed_until_ms = self._obstacle_until_ms = self._next_log_ms = 0
 
     @property
     def has_failed(self) -> bool:
         """Whether this node has just refused another, or was refused."""
-        return self._env.now_ms < max(self._refusing_until_ms, self._refused_until_ms)
+        return self._env.now_ms < self._failed_until_ms
 
-    def note_refusal(self, now_ms: int, *, is_ours: bool) -> None:
-        if is_ours:
-            self._refusing_until_ms = now_ms + REFUSAL_MS
-        else:
-            self._refused_until_ms = now_ms + REFUSAL_MS
+    @property
+    def refusal(self) -> str:
+        """Says which recent refusal keeps this node from joining, or is ""."""
+        return self._obstacle if self._env.now_ms < self._obstacle_until_ms else ""
+
+    def note_refusal(self, now_ms: int, obstacle: str) -> None:
+        """`obstacle` is "" if the other node has to change."""
+        self._failed_until_ms = now_ms + REFUSAL_MS
+        if obstacle:
+            self._obstacle, self._obstacle_until_ms = obstacle, self._failed_until_ms
+
+    def _warn(self, text: str) -> None:
+        if self._env.now_ms >= self._next_log_ms:
+            self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
+            self._outbox.trace("warning", text)
 
     # The node that asks
 
@@ -88,48 +85,31 @@ class PasswordCheck:
             return True
         if accepted is None:
             return False
-        applicant = self._applicants.setdefault(sender, _Applicant(self._env.now_ms))
-        if len(self._applicants) > FOUNDING_NODES_MAX:
-            del self._applicants[next(iter(self._applicants))]
-        if any(
-            _proof(each, sender, self._members.me.node_id) in (applicant.proofs or ()) for each in accepted
-        ):
+        me, proofs = self._members.me, self._proofs.setdefault(sender, None)
+        if len(self._proofs) > FOUNDING_NODES_MAX:
+            del self._proofs[next(iter(self._proofs))]
+        if any(_proof(each, sender, me.node_id) in (proofs or ()) for each in accepted):
             return True
-        is_refused = applicant.proofs is not None
-        me = self._members.me
-        host = message.target_host if isinstance(message, Hello | Meet) else me.host
+        is_refused = proofs is not None
+        host = message.target_host if isinstance(message, Meet) else me.host
         request = PasswordRequest(
             *self._outbox.header(), self._management.cluster_id, host, me.bus_port, is_refused
         )
         reply(self._outbox, source, message, request)
-        if is_refused or self._env.now_ms - applicant.asked_ms >= SILENCE_MS:
-            self._refusing_until_ms = self._env.now_ms + REFUSAL_MS
-            self._warn(address_of(source, message), applicant)
+        if is_refused:
+            self.note_refusal(self._env.now_ms, "")
+            address = address_of(source, message)
+            self._warn(
+                f"Refusing the node at {address.host}:{address.port} (cluster bus): it knows no valid "
+                f"password. If it should join, give it {_REMEDY}."
+            )
         return False
 
-    def _warn(self, address: Address, applicant: _Applicant) -> None:
-        now_ms = self._env.now_ms
-        if now_ms < max(applicant.next_log_ms, self._next_warning_ms):
-            return
-        applicant.next_log_ms, self._next_warning_ms = now_ms + LOG_PERIOD_MS, now_ms + 1000
-        reason = f"it knows no valid password. If it should join, give it {_REMEDY}."
-        if applicant.proofs is None:
-            reason = "it does not prove that it knows a password. If its release is before 1.4, upgrade it."
-        self._outbox.trace(
-            "warning", f"Refusing the node at {address.host}:{address.port} (cluster bus): {reason}"
-        )
-
     def receive_proof(self, message: PasswordProof) -> None:
-        if applicant := self._applicants.get(message.sender):
-            applicant.proofs = frozenset(each[:_PROOF_BYTES] for each in message.proofs)
+        if message.sender in self._proofs:
+            self._proofs[message.sender] = frozenset(each[:_PROOF_BYTES] for each in message.proofs)
 
     # The node that answers
-
-    @property
-    def refusal(self) -> str:
-        """Says that another node has just refused this one, or is ""."""
-        is_refused = self._env.now_ms < self._refused_until_ms
-        return f"is refused, and needs {_REMEDY}" if is_refused else ""
 
     def receive_request(self, source: Address, request: PasswordRequest) -> None:
         now_ms, outbox = self._env.now_ms, self._outbox
@@ -142,11 +122,9 @@ class PasswordCheck:
         for address in dict.fromkeys((source[:2], (request.host or source.host, request.bus_port))):
             outbox.send(Address(*address), PasswordProof(my_id, self._epochs.current, proofs), reliable=True)
         if request.is_refused:
-            self._refused_until_ms = now_ms + REFUSAL_MS
-            if now_ms >= self._next_log_ms:
-                self._next_log_ms = now_ms + LOG_PERIOD_MS
-                who = f"The node at {request.host or source.host}:{request.bus_port} (cluster bus)"
-                outbox.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
+            self.note_refusal(now_ms, LACKS_PASSWORD)
+            who = f"The node at {request.host or source.host}:{request.bus_port} (cluster bus)"
+            self._warn(f"{who} refuses this node. Give this node {_REMEDY}.")
 
     def _may_answer(self, request: PasswordRequest) -> bool:
         """A proof allows guessing the password offline, so a member sends none out of its cluster."""

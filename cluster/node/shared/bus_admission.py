@@ -15,6 +15,7 @@ from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address
+from starling.cluster.core.membership.password_check import LACKS_PASSWORD
 from starling.cluster.node.bus.admission import Applicant
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.addresses import is_local
@@ -36,6 +37,15 @@ from starling.protocol.gossip.envelope import (
 )
 
 GUESTS_MAX: Final = 4096
+
+_PROTECTED: Final = "protected mode. Give all nodes the same password, or set protected-mode no"
+_JOIN_OBSTACLES: Final = {
+    (NEEDS_PASSWORD, False): LACKS_PASSWORD,
+    (NOT_LOCAL, False): f"is refused by a node in {_PROTECTED}",
+    (NOT_LOCAL, True): f"refuses other hosts in {_PROTECTED}",
+    (NEEDS_TLS, False): "is refused by a node that requires certificates. Set tls-cluster yes on all nodes",
+}
+"""By verdict and whether it is ours, what readiness says of a node that has yet to join."""
 
 
 class BusAdmission:
@@ -122,8 +132,8 @@ class BusAdmission:
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
         self._refusals.add(peer, verdict, is_ours=is_ours)
-        if verdict == NEEDS_PASSWORD:
-            self._core.note_password_refusal(self._world.now_ms(), is_ours=is_ours)
+        if verdict != NOT_YET:
+            self._core.note_refusal(self._world.now_ms(), _JOIN_OBSTACLES.get((verdict, is_ours), ""))
 
     def closed_by(self, identity: bytes) -> None:
         if self._member_id(identity):

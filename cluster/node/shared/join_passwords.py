@@ -91,8 +91,7 @@ class JoinPasswords:
         )
 
     def accepted_for_tunnels(self) -> list[bytes] | None:
-        # A node without members may be about to join a cluster of 1.4.
-        if self._has_secret or (self._core.member_keys.is_closed and self._core.members.others):
+        if self._has_secret or self._core.member_keys.is_closed:
             return []
         return None if self.may_be_outdated() else self.valid()
 

@@ -7,6 +7,7 @@ import pytest
 
 from starling.cluster.core import core as core_module
 from starling.cluster.core.effects import Address
+from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, CLOSED_BUS
 from starling.protocol.gossip.codec import encode
@@ -178,6 +179,16 @@ def test_protected_mode_refuses_other_hosts_and_says_so():
     assert logged(protected, "this node is in protected mode") == 1
 
 
+@pytest.mark.parametrize("is_seed_protected", [False, True])
+def test_readiness_names_protected_mode(is_seed_protected):
+    cluster = stable_cluster(3)
+    for seed in cluster.hosts:
+        seed.node.server.options.protected_mode = is_seed_protected
+    host = add(cluster, protected_mode="no" if is_seed_protected else "yes")
+    cluster.simulation.run_for(1500)
+    assert "protected-mode no" in why_not_ready(host.node.server)
+
+
 @pytest.fixture
 def old_ids(monkeypatch):
     """The ids of the nodes that act as release 1.4: they neither offer nor close the bus."""
@@ -236,6 +247,16 @@ def test_a_new_node_joins_a_cluster_of_1_4(old_ids):
     assert meet(cluster, add(cluster), cluster.hosts[0], "pw")
     assert_whole(cluster, cluster.hosts)
     assert closed(cluster.hosts) == [False] * 4
+
+
+def test_an_upgraded_member_of_an_open_bus_still_demands_the_password(old_ids):
+    cluster = stable_cluster(3, **login("pw"))
+    downgrade(cluster, old_ids)
+    wait_stable(cluster)
+    refused, admitted = add(cluster, **login("wrong")), add(cluster)
+    cluster.simulation.run_for(4000)
+    assert [bool(host.core.members.others) for host in (refused, admitted)] == [False, True]
+    assert "current password" in why_not_ready(refused.node.server)
 
 
 def test_a_node_with_slots_never_falls_back_to_plaintext(old_ids):
