@@ -36,7 +36,8 @@ class MemberKeys:
         self.by_id.update(keys)
         for node_id in removed_ids:
             del self.by_id[node_id]
-        self._save()
+        self._text = ""
+        self._outbox.save()  # A new node gets the keys of all members in a burst.
 
     def _save(self) -> None:
         self._text = ""

@@ -108,20 +108,24 @@ class BusAdmission:
         if (guest := self._guests.get(applicant.credential)) is not None and guest.is_dialed:
             applicant = applicant._replace(is_dialed=True)  # Its answers come on a link of its own.
         # A node that has just joined must reach the members in order to catch up.
-        is_new_member = bool(node_id) and stored is None
-        verdict = ADMITTED if stored == b"" else self._judge_as_client(applicant, may_wait=not is_new_member)
+        valid = self._passwords.valid() if node_id and stored is None else self._valid_hashes()
+        verdict = ADMITTED if stored == b"" else self._judge_as_client(applicant, valid)
         if verdict == ADMITTED:
             self._guests[applicant.credential] = applicant
-            self._tick_soon()
+            if node_id:
+                self._tick_soon()
         return verdict
 
-    def _judge_as_client(self, applicant: Applicant, *, may_wait: bool = True) -> bytes:
+    def _valid_hashes(self) -> list[bytes] | None:
+        """Returns None while this node cannot tell which passwords are valid."""
+        return None if self._passwords.may_be_outdated() else self._passwords.valid()
+
+    def _judge_as_client(self, applicant: Applicant, valid: list[bytes] | None) -> bytes:
         # An empty node knows the cluster that it asks to join only by the passwords that it was given for it.
         if applicant.is_dialed and applicant.proven and self.is_empty:
             return ADMITTED
-        if may_wait and self._passwords.may_be_outdated():
+        if valid is None:
             return NOT_YET
-        valid = self._passwords.valid()
         if any(each in valid for each in applicant.proven):
             return ADMITTED
         if valid or not any(user.is_open for user in self._server.users):
@@ -187,11 +191,12 @@ class BusAdmission:
         keys never expire, so a retired password or a removed member's key would otherwise stay in use.
         """
         stored, new, revoked = self._keys.by_id, {}, set()
+        valid = self._valid_hashes() if self._guests else None
         for credential, guest in list(self._guests.items()):
             node_id = self._member_id(guest.identity)
             if node_id and node_id != self._core.me.node_id:
                 new[node_id] = self._guests.pop(credential).public_key
-            elif len(self._guests) > GUESTS_MAX or self._judge_as_client(guest) != ADMITTED:
+            elif len(self._guests) > GUESTS_MAX or self._judge_as_client(guest, valid) != ADMITTED:
                 revoked.add(self._guests.pop(credential).credential)
         self._checked_ids = self._core.members.ids
         removed = sorted(stored.keys() - self._checked_ids)

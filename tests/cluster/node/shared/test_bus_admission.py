@@ -9,12 +9,13 @@ from starling.cluster.core import core as core_module
 from starling.cluster.core.effects import Address
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.shared.bus_admission import BusAdmission
+from starling.cluster.node.shared.join_passwords import JoinPasswords
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, CLOSED_BUS
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.messages import FailureReports, Probe
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from tests.cluster.node.simulated import Cluster, crash_all, formed_cluster, logged, restart, start_all
-from tests.support.managed import stable_cluster, wait_stable
+from tests.support.managed import blank_nodes, stable_cluster, wait_stable
 
 pytestmark = pytest.mark.slow
 
@@ -187,6 +188,24 @@ def test_readiness_names_protected_mode(is_seed_protected):
     host = add(cluster, protected_mode="no" if is_seed_protected else "yes")
     cluster.simulation.run_for(1500)
     assert "protected-mode no" in why_not_ready(host.node.server)
+
+
+def test_the_passwords_are_looked_up_once_for_all_peers_that_are_no_members(monkeypatch):
+    cluster = blank_nodes(12, cluster_settle_ms="60000", **login("pw"))
+    lookups, valid = [], JoinPasswords.valid
+    monkeypatch.setattr(JoinPasswords, "valid", lambda self: lookups.append(self) or valid(self))
+    cluster.simulation.run_for(2000)
+    lookups.clear()
+    cluster.hosts[0].node.cluster.bus_admission.tick()
+    assert len(lookups) == 1
+
+
+def test_keys_that_arrive_together_share_a_write_of_nodes_conf():
+    cluster = formed_cluster(12, primaries=12, **FAST)
+    host = add(cluster)
+    assert meet(cluster, host, cluster.hosts[0])
+    assert host.disk.contents["nodes.conf"].split(b" busKeys ")[1].split()[0].count(b":") == 12
+    assert host.node.cluster.driver._files.writer.written < 10
 
 
 @pytest.fixture
