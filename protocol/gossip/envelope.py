@@ -43,7 +43,8 @@ initiator then sends
     16     authentication tag
 
 The peer replies with one of REFUSALS, or with ADMITTED and its own proofs in the same form. If the initiator
-refuses the peer, it sends one of REFUSALS too.
+refuses the peer, it sends one of REFUSALS too. Such a node answers "STARLNG1" with REFUSAL, and adds its
+identity if it knows other members.
 
 After either handshake, the initiator sends records, encrypted and authenticated with a per-link key and
 implicitly numbered:

@@ -48,11 +48,14 @@ class Admission(Protocol):
     def judge(self, applicant: Applicant) -> bytes:
         """Returns ADMITTED or one of REFUSALS."""
 
+    def calls_back(self, host: str) -> bool:
+        """Whether to open a link to a peer that has sent plaintext."""
+
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
         """Reports that this node has refused a peer, or was refused by it."""
 
-    def closed_by(self, identity: bytes) -> None:
-        """Reports to a node with an open bus that a peer's cluster has closed its bus."""
+    def closed_by(self, identity: bytes) -> bool:
+        """Reports to a node with an open bus that a peer has closed its own. True if it is a member."""
 
     def message_handled(self, *, is_plain: bool) -> None:
         """Reports that the core has handled a message, which may have changed the members."""

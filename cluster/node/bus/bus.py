@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.bus.links import BusStats, IncomingLink, OutgoingLink
+from starling.cluster.node.bus.plaintext import PlaintextTrials
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import DatagramPort, Endpoint, Link, Listener, World
 from starling.cluster.server.host import BusLink
@@ -86,8 +87,8 @@ MISMATCH_LOG_PERIOD_MS = 300_000
 most MISMATCHES_MAX peers.
 """
 
-PLAINTEXT_TRIAL_MS = 10_000
-"""For how long an empty node tries plaintext with an address that has ignored its key exchange."""
+CALL_BACK_LINKS_MAX = 256
+"""A node with this many outgoing links opens none to a sender of plaintext, whose address may be forged."""
 
 _FOR_ANY_NODE = (Probe, Rumors)
 """The messages that may go to whichever node has a member's address now. They mean the same to every node,
@@ -118,7 +119,7 @@ class Bus:
         """
         self.admission: Admission | None = None
         """Without it, a bus that has no secret is open."""
-        self._plaintext_until_ms: dict[tuple[str, int], int] = {}
+        self._trials = PlaintextTrials(world.now_ms, lambda: bool(self.admission and self.admission.is_empty))
         self.on_refused = on_refused
         """Called when nothing listens at the address to which a link was opened."""
         self._accept_relay = accept_relay
@@ -206,7 +207,7 @@ class Bus:
             self._quiet_until_ms = self.now_ms() + HANDSHAKE_TIMEOUT_MS
         if uses_keys or self._uses_keys:
             self.keyring = None
-            self._plaintext_until_ms.clear()
+            self._trials.clear()
             for each in self._links():
                 each.close()
         if not (secrets or uses_keys):
@@ -238,22 +239,20 @@ class Bus:
                 link.abort()
 
     def keyring_for(self, to: Address) -> KeyRing | None:
-        return None if to[:2] in self._plaintext_until_ms and self._is_empty() else self.keyring
+        return None if self._trials.has_address(to) else self.keyring
 
     def takes_plaintext(self, host: str) -> bool:
-        if self.keyring is None:
-            return True
-        return any(host == each for each, _ in self._plaintext_until_ms) and self._is_empty()
-
-    def _is_empty(self) -> bool:
-        return self.admission is not None and self.admission.is_empty
+        return self.keyring is None or self._trials.has_host(host)
 
     def ignored_handshake(self, to: Address) -> None:
-        """Lets a new node join a cluster of 1.4, as one without a disk must during an upgrade. An empty
-        node opens links only to its seeds and for CLUSTER MEET, so no peer can bring this about.
-        """
-        if self._is_empty():
-            self._plaintext_until_ms[to[:2]] = self.now_ms() + PLAINTEXT_TRIAL_MS
+        self._trials.start(to)
+
+    def plaintext_refused(self, source: Address) -> None:
+        """A call back starts a trial of plaintext only if the sender really has an open bus."""
+        if not (self._uses_keys and self.admission and self.admission.calls_back(source.host)):
+            self.secret_mismatch(source)
+        elif len(self._outgoing) < CALL_BACK_LINKS_MAX:
+            self._link_to(Address(source.host, source.port), b"")
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
         self.stats.unauthenticated += is_ours
@@ -370,10 +369,8 @@ class Bus:
                 link.close()
             elif not link.is_ready and now_ms - link.opened_ms > HANDSHAKE_TIMEOUT_MS:
                 link.abort()
-        for peer, until_ms in list(self._plaintext_until_ms.items()):
-            if now_ms >= until_ms:
-                del self._plaintext_until_ms[peer]
-                self.close_links(*peer, to=True, from_=True)
+        for peer in self._trials.take_expired():
+            self.close_links(*peer, to=True, from_=True)
         self._notices = 0
         if now_ms - self._mismatched_since_ms > MISMATCH_LOG_PERIOD_MS:
             self._mismatched_since_ms = now_ms
@@ -460,7 +457,7 @@ class Bus:
                 self._send_for_key(Address(*lost.to), lost.frame, lost.receiver)
                 return None
         elif start == MAGIC:
-            self.secret_mismatch(Address(host, port))
+            self.plaintext_refused(Address(host, port))
             return None
         self.stats.unauthenticated += 1
         return None
@@ -515,6 +512,7 @@ class Bus:
 
     def secret_mismatch(self, source: Address) -> None:
         self.stats.unauthenticated += 1
+        self._trials.end(source)  # A proxy has closed the link while the peer was not listening yet.
         if self.now_ms() < self._quiet_until_ms:
             return
         if source[:2] in self._mismatched or len(self._mismatched) >= MISMATCHES_MAX:

@@ -106,6 +106,8 @@ class LinkHost(Protocol):
     def ignored_handshake(self, to: Address) -> None:
         """Reports that a peer has closed a link instead of exchanging keys, as one with an open bus does."""
 
+    def plaintext_refused(self, source: Address) -> None: ...
+
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
         """Reports a key exchange that has ended with one of REFUSALS."""
 
@@ -203,7 +205,7 @@ class OutgoingLink:
             return
         self._response += data
         if self._response[: len(REFUSAL)] == REFUSAL:
-            self._host.secret_mismatch(self.to)
+            self._refused_by(self._response[len(REFUSAL) :])
         elif self._handshake is not None and not self.is_ready:
             if len(self._response) < RESPONSE_BYTES:
                 return
@@ -214,6 +216,11 @@ class OutgoingLink:
             self._continue_exchange(self._exchange, data)
             return
         self.abort()
+
+    def _refused_by(self, identity: bytes) -> None:
+        admission = self._host.admission
+        if not (self._host.keyring is None and admission is not None and admission.closed_by(identity)):
+            self._host.secret_mismatch(self.to)
 
     def _continue_exchange(self, exchange: KeyExchange, data: bytes) -> None:
         try:
@@ -425,10 +432,16 @@ class IncomingLink:
         return b""
 
     def _refuse(self, link: Link) -> None:
-        self._host.secret_mismatch(self._peer)
+        answer, keyring, admission = REFUSAL, self._host.keyring, self._host.admission
+        if self._hello.startswith(PLAIN_LINK):
+            self._host.plaintext_refused(self._peer)
+            if keyring and not keyring.secrets and admission and admission.has_members:
+                answer += keyring.identity  # The peer may be a member that has missed the closing.
+        else:
+            self._host.secret_mismatch(self._peer)
         self.refused = True
-        self._host.stats.bytes_sent += len(REFUSAL)
-        link.write(REFUSAL)
+        self._host.stats.bytes_sent += len(answer)
+        link.write(answer)
         link.close()
 
     def _finish_handshake(self) -> None:

@@ -139,10 +139,16 @@ class BusAdmission:
         if verdict != NOT_YET:
             self._core.note_refusal(self._world.now_ms(), _JOIN_OBSTACLES.get((verdict, is_ours), ""))
 
-    def closed_by(self, identity: bytes) -> None:
-        if self._member_id(identity):
+    def calls_back(self, host: str) -> bool:
+        """A handshake allows guessing this node's passwords, so only a peer that needs none gets one."""
+        anonymous = Applicant(b"", b"", host, (), is_dialed=False)
+        return self.is_empty and self._judge_as_client(anonymous, self._valid_hashes()) == ADMITTED
+
+    def closed_by(self, identity: bytes) -> bool:
+        if is_member := bool(self._member_id(identity)):
             self._must_close = True
             self._tick_soon()
+        return is_member
 
     def message_handled(self, *, is_plain: bool) -> None:
         if self._core.members.ids is not self._checked_ids and self._keys.is_closed:

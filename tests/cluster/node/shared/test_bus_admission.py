@@ -2,6 +2,7 @@
 
 import re
 from hashlib import sha256
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +13,7 @@ from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.cluster.node.shared.join_passwords import JoinPasswords
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, CLOSED_BUS
 from starling.protocol.gossip.codec import encode
+from starling.protocol.gossip.envelope import identity_of
 from starling.protocol.gossip.messages import FailureReports, Probe
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from tests.cluster.node.simulated import Cluster, crash_all, formed_cluster, logged, restart, start_all
@@ -208,6 +210,18 @@ def test_keys_that_arrive_together_share_a_write_of_nodes_conf():
     assert host.node.cluster.driver._files.writer.written < 10
 
 
+def test_a_proxy_that_accepts_and_closes_does_not_delay_joining():
+    cluster = created()
+    member, address = cluster.hosts[0], (cluster.hosts[0].host, PORT + 10000)
+    owner, _ = listener = cluster.network.streams[address]
+    cluster.network.streams[address] = owner, lambda: Mock(connected=lambda link: link.close())
+    host = add(cluster, cluster_node_timeout="15000")
+    assert not meet(cluster, host, member, "pw")
+    cluster.network.streams[address] = listener
+    cluster.until(lambda: host.core.members.others, 3000)
+    assert closed([host]) == [True]
+
+
 @pytest.fixture
 def old_ids(monkeypatch):
     """The ids of the nodes that act as release 1.4: they neither offer nor close the bus."""
@@ -268,6 +282,26 @@ def test_a_new_node_joins_a_cluster_of_1_4(old_ids):
     assert closed(cluster.hosts) == [False] * 4
 
 
+@pytest.mark.parametrize(
+    ("settings", "joins"), [({}, True), (login("pw"), False), ({"protected_mode": "yes"}, False)]
+)
+def test_a_member_of_1_4_meets_a_new_node_whose_client_port_is_open_to_it(old_ids, settings, joins):
+    cluster = formed_cluster(3, primaries=3)
+    downgrade(cluster, old_ids)
+    assert meet(cluster, cluster.hosts[0], add(cluster, **settings)) == joins
+
+
+def test_a_wiped_sole_seed_rejoins_a_cluster_of_1_4(old_ids):
+    cluster = stable_cluster(6, 1)
+    for host in cluster.hosts:
+        host.settings["cluster_seeds"] = f"{cluster.hosts[0].host}:{PORT}"
+    downgrade(cluster, old_ids)
+    (seed := cluster.hosts[0]).crash()
+    seed.disk.contents.clear()
+    seed.start()
+    cluster.until(lambda: seed.core.members.others, 10_000)
+
+
 def test_an_upgraded_member_of_an_open_bus_still_demands_the_password(old_ids):
     cluster = stable_cluster(3, **login("pw"))
     downgrade(cluster, old_ids)
@@ -276,6 +310,42 @@ def test_an_upgraded_member_of_an_open_bus_still_demands_the_password(old_ids):
     cluster.simulation.run_for(4000)
     assert [bool(host.core.members.others) for host in (refused, admitted)] == [False, True]
     assert "current password" in why_not_ready(refused.node.server)
+
+
+def test_a_member_that_missed_the_closing_returns_at_another_address(old_ids):
+    cluster = with_passwords("a", "b", "c")
+    downgrade(cluster, old_ids)
+    *others, away = cluster.hosts
+    away.crash()
+    old_ids.clear()
+    for host in others:
+        host.node.cluster.bus_admission.closed_by(identity_of(host.node_id))
+    cluster.run(5000)
+    moved = add(cluster, **login("c"))
+    moved.crash()
+    moved.disk.contents.clear()
+    moved.disk.contents.update(away.disk.contents)
+    moved.start()
+    cluster.run(5000)
+    assert closed([*others, moved]) == [True] * 3
+    assert_whole(cluster, [*others, moved])
+
+
+def test_a_member_that_was_removed_before_the_closing_joins_again(old_ids):
+    cluster = stable_cluster(4, cluster_replace_after_ms="2000", **login("pw"))
+    spare = add(cluster)
+    cluster.simulation.run_for(3000)
+    downgrade(cluster, old_ids)
+    *others, _ = cluster.hosts
+    old_id = spare.node_id
+    spare.crash()
+    old_ids.clear()
+    cluster.until(lambda: all(old_id not in host.core.peers for host in others), 60_000)
+    crash_all(others)
+    start_all(others)
+    cluster.until(lambda: all(closed(others)), 5000)
+    spare.start()
+    cluster.until(lambda: others[0].core.members.get(spare.node_id), 10_000)
 
 
 def test_a_node_with_slots_never_falls_back_to_plaintext(old_ids):
