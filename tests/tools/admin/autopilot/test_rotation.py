@@ -4,6 +4,7 @@ from hashlib import sha256
 
 import pytest
 
+from starling.protocol.gossip.envelope import KEYED_LINK
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import Network, SimLink
 from tests.cluster.node.replication.shard import Shard
@@ -86,7 +87,7 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
     assert accepted(cluster) == {(NEW,)}
     digest, member_secrets = sha256(NEW.encode()), added[0].server.users.member.request[2].split(b":")
     secrets = [OLD.encode(), NEW.encode(), digest.digest(), digest.hexdigest().encode(), *member_secrets]
-    assert bytes.fromhex(added[0].core.me.node_id) in bus
+    assert KEYED_LINK in bus
     assert [each for each in secrets if each in bus] == []
 
 
