@@ -17,7 +17,7 @@ from starling.protocol.gossip.envelope import identity_of
 from starling.protocol.gossip.messages import FailureReports, Probe
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from tests.cluster.node.simulated import Cluster, crash_all, formed_cluster, logged, restart, start_all
-from tests.support.managed import blank_nodes, stable_cluster, wait_stable
+from tests.support.managed import stable_cluster, wait_stable
 
 pytestmark = pytest.mark.slow
 
@@ -193,11 +193,13 @@ def test_readiness_names_protected_mode(is_seed_protected):
 
 
 def test_the_passwords_are_looked_up_once_for_all_peers_that_are_no_members(monkeypatch):
-    cluster = blank_nodes(12, cluster_settle_ms="60000", **login("pw"))
+    cluster = created()
+    for guest in [add(cluster) for _ in range(4)]:
+        message = FailureReports(guest.node_id, 1, 0, 0, ())
+        guest.node.cluster.bus.send(Address(cluster.hosts[0].host, PORT + 10000), message)
+    cluster.run(300)
     lookups, valid = [], JoinPasswords.valid
     monkeypatch.setattr(JoinPasswords, "valid", lambda self: lookups.append(self) or valid(self))
-    cluster.simulation.run_for(2000)
-    lookups.clear()
     cluster.hosts[0].node.cluster.bus_admission.tick()
     assert len(lookups) == 1
 
