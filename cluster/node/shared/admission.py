@@ -103,6 +103,8 @@ class ClientAdmission:
         """Ends the logins that were made with outdated passwords of these users, or without one."""
         if not self._server.lacks_shared_state:
             return
+        if DEFAULT.decode() in names:  # Its passwords have admitted members while this node had no secrets.
+            names = (*names, MEMBER.decode())
         for session in list(self._server.sessions.values()):
             if session.user in names and session.origin.stream is None and not self._is_still_valid(session):
                 self._server.authenticate_as_default(session)

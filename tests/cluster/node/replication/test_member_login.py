@@ -7,11 +7,12 @@ from contextlib import closing
 import pytest
 
 from starling.cluster.session.acl.member import MEMBER, renewed
+from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.node.migration.moving import Moving
 from tests.cluster.node.replication.shard import KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.simulated import config_set
-from tests.support.managed import id_of
+from tests.support.managed import id_of, stable_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -183,3 +184,14 @@ def test_that_login_ends_once_the_members_have_secrets(local):
     login = login_for(local, "secret")
     local.server.users.member.set_secrets(SECRETS)
     assert local.call(*login).startswith(b"WRONGPASS")
+
+
+def test_that_login_ends_when_a_new_node_learns_that_its_password_is_retired(local):
+    cluster = stable_cluster(3, requirepass="secret")
+    change = ("CLUSTER", "SHARED", "CONFIG", "SET", "requirepass", "new")
+    assert as_default(cluster, cluster.hosts[0], *change) == b"OK"
+    cluster.hosts.append(host := SimHost(cluster, "10.0.0.4", {"masterauth": "new"}))
+    with closing(cluster.client(host.host)) as client:
+        assert client.call(*login_for(local, "secret")) == b"OK"
+        cluster.until(lambda: host.node.server.users.member.request, 10_000)
+        assert client.call("PING").startswith(b"NOAUTH")
