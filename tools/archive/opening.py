@@ -34,7 +34,7 @@ class Opened(NamedTuple):
 def open_archive(location: Location, states: Collection[NodeState], members: Collection[str]) -> Opened:
     """Raises AdminError, or OSError for the storage."""
     identity = read_identity(location)
-    if identity is None and (exists(location, manifest.NAME) or location.sizes(segments.LOG)):
+    if identity is None and (exists(location, manifest.NAME) or location.entries(segments.LOG)):
         raise AdminError(f"{location} has other files but no {ARCHIVE_NAME}; choose another location")
     description = {
         "format": segments.FORMAT,

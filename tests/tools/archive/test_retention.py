@@ -17,6 +17,7 @@ from starling.tools.lib.archives.points import ShardPoint, Snapshot
 from starling.tools.lib.archives.segments import Header
 from starling.tools.lib.client.connection import Access
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage.locations import Entry
 from tests.support.waiting import until
 
 
@@ -35,9 +36,11 @@ class Memory(dict):
     def delete(self, name):
         del self[name]
 
-    def sizes(self, folder):
+    def entries(self, folder):
         return {
-            name.partition("/")[2]: len(data) for name, data in self.items() if name.startswith(f"{folder}/")
+            name.partition("/")[2]: Entry(len(data), "")
+            for name, data in self.items()
+            if name.startswith(f"{folder}/")
         }
 
 

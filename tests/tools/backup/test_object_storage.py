@@ -38,10 +38,11 @@ def test_one_writer_wins_and_its_object_survives_an_outage(object_storage):
     object_storage.start()
     assert [*location.read("log/1")] == [winner] and [*location.read("log/1", 3)] == [b"wri"]
     assert not b"".join(location.read("log/empty"))
-    assert location.sizes("log") == {"1": 8, "empty": 0}
+    assert {name: each.size for name, each in location.entries("log").items()} == {"1": 8, "empty": 0}
+    assert ([*location.entries("log", limit=1)], [*location.entries("log", after="1")]) == (["1"], ["empty"])
     for _ in range(2):
         location.delete("log/1")
-    assert not exists(location, "log/1") and location.sizes("none") == {}
+    assert not exists(location, "log/1") and location.entries("none") == {}
 
 
 def test_a_large_object_is_stored_in_parts_and_only_whole(object_storage):
@@ -128,9 +129,9 @@ def test_a_backup_leaves_other_data_alone_and_a_failed_one_leaves_nothing(
     assert "running or unfinished backup" in starling("backup", source, url, code=1)
 
     def fail():
-        assert open_location(url).sizes("failed").keys() == {"manifest.json.partial", "shard-0.rdb"}
+        assert open_location(url).entries("failed").keys() == {"manifest.json.partial", "shard-0.rdb"}
         raise OSError("broken")
 
     before(monkeypatch, s3.Bucket, "create", fail, call=2)
     assert "broken" in starling("backup", source, f"{url}/failed", code=1)
-    assert open_location(url).sizes("failed") == {}
+    assert open_location(url).entries("failed") == {}

@@ -75,7 +75,7 @@ def read_identity(location: Location) -> str | None:
 def _identity_in_log(location: Location) -> str | None:
     """The description is the oldest object, and so the first that a bucket's lifecycle rule deletes."""
     with suppress(NotADirectoryError):
-        numbers = [each for each in map(segments.number_of, location.sizes(LOG)) if each is not None]
+        numbers = [each for each in map(segments.number_of, location.entries(LOG)) if each is not None]
         for number in sorted(numbers, reverse=True)[:_SEGMENTS_TRIED]:
             with suppress(DamagedError, FileNotFoundError):
                 return segments.decode_header(b"".join(location.read(segments.segment_name(number)))).archive
@@ -92,9 +92,9 @@ class Catalog:
         self.location, self.identity = location, identity
         # A segment is stored after the objects that it names, so those are listed later.
         self.sizes = {
-            f"{folder}/{name}": size
+            f"{folder}/{name}": entry.size
             for folder in (LOG, SNAPSHOTS, SHARED)
-            for name, size in location.sizes(folder).items()
+            for name, entry in location.entries(folder).items()
         }
         numbers = (segments.number_of(each[len(LOG) + 1 :]) for each in self.sizes if each.startswith(LOG))
         self.numbers = sorted(each for each in numbers if each is not None)

@@ -9,8 +9,9 @@ import secrets
 import shutil
 from collections.abc import Iterator
 from contextlib import suppress
+from heapq import nsmallest
 from pathlib import Path
-from typing import BinaryIO, Protocol
+from typing import BinaryIO, NamedTuple, Protocol
 
 from starling.cluster.node.os.system import sync_file
 from starling.tools.lib.errors import AdminError
@@ -20,6 +21,13 @@ ARCHIVE_NAME = "archive.json"
 """The object that marks a location as an archive."""
 CHUNK_BYTES = 1 << 20
 _PARTIAL = ".partial"
+
+
+class Entry(NamedTuple):
+    """An object in a listing. `stamp` changes if anything overwrites the object."""
+
+    size: int
+    stamp: str
 
 
 class Location(Protocol):
@@ -34,8 +42,8 @@ class Location(Protocol):
     def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
         """Yields an object, or its first `limit` bytes, in chunks. Raises FileNotFoundError."""
 
-    def sizes(self, folder: str) -> dict[str, int]:
-        """Returns the size of each object whose name begins with `folder/`, by the rest of its name."""
+    def entries(self, folder: str, after: str = "", limit: int | None = None) -> dict[str, Entry]:
+        """Lists the objects in a folder by their names within it: the first `limit` that follow `after`."""
 
     def delete(self, name: str) -> None:
         """A missing object is no error."""
@@ -77,12 +85,14 @@ class Folder:
             else:
                 yield file.read(limit)
 
-    def sizes(self, folder: str) -> dict[str, int]:
+    def entries(self, folder: str, after: str = "", limit: int | None = None) -> dict[str, Entry]:
         found = {}
-        with suppress(FileNotFoundError), os.scandir(self.path / folder) as entries:
-            for entry in entries:
+        with suppress(FileNotFoundError), os.scandir(self.path / folder) as files:
+            names = (each.name for each in files if each.name > after)
+            for name in sorted(names) if limit is None else nsmallest(limit, names):
                 with suppress(FileNotFoundError):
-                    found[entry.name] = entry.stat().st_size
+                    status = (self.path / folder / name).stat()
+                    found[name] = Entry(status.st_size, str(status.st_mtime_ns))
         return found
 
     def delete(self, name: str) -> None:

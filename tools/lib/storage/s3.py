@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
@@ -16,6 +17,7 @@ from obstore.exceptions import AlreadyExistsError, BaseError
 from obstore.store import S3Store
 
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.storage.locations import Entry
 
 if TYPE_CHECKING:
     from obstore.store import ClientConfig, RetryConfig
@@ -105,10 +107,13 @@ class Bucket:
             position += len(chunk)
             yield chunk
 
-    def sizes(self, folder: str) -> dict[str, int]:
+    def entries(self, folder: str, after: str = "", limit: int | None = None) -> dict[str, Entry]:
         with self._translating(folder):
-            listed = (each for page in self._store.list(folder, chunk_size=1000) for each in page)
-            return {each["path"].removeprefix(f"{folder}/"): each["size"] for each in listed}
+            pages = self._store.list(folder, offset=f"{folder}/{after}" if after else None, chunk_size=1000)
+            return {
+                each["path"].removeprefix(f"{folder}/"): Entry(each["size"], each["e_tag"] or "")
+                for each in islice(chain.from_iterable(pages), limit)
+            }
 
     def delete(self, name: str) -> None:
         with suppress(FileNotFoundError), self._translating(name):
