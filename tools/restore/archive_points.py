@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, show_time
+from starling.tools.lib.archives.download import download
 from starling.tools.lib.archives.points import choose_shares
 from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.archives.segments import Header
@@ -43,7 +44,8 @@ def point_files(
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        yield restore_files(catalog, point, shares, Path(folder.name)), shared
+        download(catalog, [each.shard for each in shares], point.number, Path(folder.name))
+        yield restore_files(shares, Path(folder.name)), shared
 
 
 def _shared(catalog: Catalog, point: Header, *, with_settings: bool) -> Entries:
