@@ -19,7 +19,7 @@ from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Node
 from starling.tools.archive.survey import Survey
 from starling.tools.cli import main
-from starling.tools.lib.archives import replay
+from starling.tools.lib.archives import temporary_node
 from starling.tools.lib.archives.catalog import Catalog
 from starling.tools.lib.archives.points import Share, choose_shares, stale_slots
 from starling.tools.lib.archives.segments import Header
@@ -107,7 +107,7 @@ class Archive:
 
     def restored(self, point: Header, shares: Sequence[Share]) -> dict[Key, Value]:
         forking = SimpleNamespace(Popen=_forked, DEVNULL=None)
-        with tempfile.TemporaryDirectory() as folder, patch.object(replay, "subprocess", forking):
+        with tempfile.TemporaryDirectory() as folder, patch.object(temporary_node, "subprocess", forking):
             return contents(replay.restore_files(self.catalog(), point, shares, Path(folder)))
 
     def mismatches(self, point: Header, data: Mapping[Key, Value] | None = None) -> list[str]:

@@ -11,7 +11,7 @@ from starling.tools.lib.archives import segments
 from starling.tools.lib.archives.catalog import BadObjectError, Catalog
 from starling.tools.lib.archives.download import download, read_segments
 from starling.tools.lib.archives.points import ShardPoint, Snapshot, choose_shares
-from starling.tools.lib.archives.replay import replayed
+from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 
