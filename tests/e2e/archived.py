@@ -19,7 +19,7 @@ from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Node
 from starling.tools.archive.survey import Survey
 from starling.tools.cli import main
-from starling.tools.lib.archives import temporary_node
+from starling.tools.lib.archives import replay, temporary_node
 from starling.tools.lib.archives.catalog import Catalog
 from starling.tools.lib.archives.points import Share, choose_shares, stale_slots
 from starling.tools.lib.archives.segments import Header
