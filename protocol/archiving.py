@@ -17,6 +17,8 @@ from typing import Final
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
 NO_CONTINUE: Final = "NOCONTINUE"
+REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes",)
+"""The directives that affect the replay of a stream. An archive can set no others on a temporary node."""
 
 
 @dataclass(slots=True)
@@ -49,6 +51,18 @@ class NodeState:
     """That of the shared users and settings."""
     archives: list[str] = field(default_factory=list)
     """The IDs of the connected archive streams."""
+    clock_ms: int = 0
+    """The node's Unix time. Nodes of 1.4 send neither this nor the fields below."""
+    flushes: int = 0
+    """The FLUSHALL and FLUSHDB commands of the node's own clients, since the process started."""
+    deletions: int = 0
+    """The keys that those clients' commands have deleted, flushes included. Expiry, eviction and slot
+    migration do not count, and neither does what the node applies from a primary or the AOF.
+    """
+    in_doubt_databases: list[int] = field(default_factory=list)
+    """The database of each key in `in_doubt`. An empty list means database 0 for all."""
+    settings: dict[str, str] = field(default_factory=dict)
+    """Those of REPLAY_DIRECTIVES that differ from their defaults."""
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self), separators=(",", ":")).encode()

@@ -33,6 +33,7 @@ def report_removed(ctx: Context, key: bytes, event: bytes, count: int, value: Si
     ctx.changed(key, event, count)
     if not len(value) and ctx.db.delete(key):
         ctx.changed(key, b"del", 0)
+        ctx.count_deletions(1)
 
 
 def wrong_arity(name: str) -> CommandError:
@@ -53,6 +54,7 @@ def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet
         ctx.changed(key, event, changes)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")
+        ctx.count_deletions(1)
     return len(result)
 
 

@@ -8,10 +8,12 @@ from collections.abc import Iterable
 
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
+from starling.cluster.session.session import Kind, Session
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.prefetch import prefetch
 from starling.protocol.resp.builder import ReplyBuilder, new_builder
+
+_PRIMARY = Kind.PRIMARY
 
 
 class Context:
@@ -78,8 +80,16 @@ class Context:
         """
         self.db.delete(key)
         self.changed(key, b"del")
+        self.count_deletions(1)
         if self.propagates():
             self.propagate_as([b"DEL", key])
+
+    def count_deletions(self, count: int) -> None:
+        """Counts keys that the command has deleted. A DEL from a primary or the AOF may stand for an expiry,
+        an eviction or a migration, so it does not count.
+        """
+        if self.session.kind is not _PRIMARY:
+            self.server.statistics.deletions += count
 
     def metadata_changed(self, key: bytes, event: bytes, count: int = 1) -> None:
         """Like changed(), for a change that leaves the key's content intact, such as to a stream's consumer
@@ -96,6 +106,7 @@ class Context:
         save, and notifies the clients that watch its keys or are blocked on them.
         """
         self.server.dirty += count
+        self.count_deletions(count)
         self.database_replaced(database)
 
     def database_replaced(self, database: Keyspace) -> None:

@@ -127,6 +127,8 @@ class LibraryContext(Context):
                 continue
             for event, command in effects:
                 self._propagate(key.database.index, command)
+                if event == b"del":
+                    self._outer.count_deletions(1)
                 if (key.database.index, key.key) not in self._reported:
                     self._outer.changed(key.key, event, 1, key.database)
         self._reported.clear()

@@ -52,6 +52,9 @@ class Statistics:
     loop: LoopStatistics = field(default_factory=LoopStatistics)
     acl_denials: Counter[str] = field(default_factory=Counter)
     """Denials by the reason that ACL LOG gives. As in Redis 7.4, CONFIG RESETSTAT keeps them."""
+    flushes: int = 0
+    deletions: int = 0
+    """These two are those of NodeState. CONFIG RESETSTAT keeps them, because an archiver subtracts them."""
     connections: int = 0
     client_excess_bytes: int = 0
     """What all clients but replicas used beyond an idle client's memory, at the cron's last check."""

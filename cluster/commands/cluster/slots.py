@@ -132,6 +132,7 @@ def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
     deleted = [key for key in keys if ctx.db.delete(key)]
     for key in deleted:
         ctx.changed(key, b"del")
+    ctx.count_deletions(len(deleted))
     batches = range(0, len(deleted), DELETED_PER_COMMAND)
     ctx.propagate_instead([[b"DEL", *deleted[at : at + DELETED_PER_COMMAND]] for at in batches])
     return OK

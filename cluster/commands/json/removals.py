@@ -37,6 +37,7 @@ def _delete(ctx: Context, key: bytes, path: bytes) -> int:
     if is_root(path):
         ctx.db.delete(key)
         ctx.changed(key, b"json.del")
+        ctx.count_deletions(1)
         return 1
     update = new_update(ctx, key, document, path)
     for match in _outermost(update) if len(update.matches) > 1 else update.matches:

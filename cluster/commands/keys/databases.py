@@ -70,6 +70,8 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], args: tuple[bytes, ...])
 
 
 def _flushed(ctx: Context) -> None:
+    if ctx.session.kind is not Kind.PRIMARY:
+        ctx.server.statistics.flushes += 1
     ctx.server.tracking.flushed()
     if not ctx.server.lazy_free:
         # Recount now, or new keys would be evicted because of memory that is already free.

@@ -63,6 +63,8 @@ def _delete(ctx: Context, keys: tuple[bytes, ...]) -> int:
         if ctx.db.delete(key):
             ctx.changed(key, b"del")
             removed += 1
+    if removed:
+        ctx.count_deletions(removed)
     return removed
 
 

@@ -100,6 +100,7 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
     if expire_ms and expires_now(ctx, expire_ms):
         if ctx.db.discard(key):
             ctx.changed(key, b"del")
+            ctx.count_deletions(1)
             ctx.propagate_instead([[b"DEL", key]])
         return OK
     old_type = overwritten_type(ctx, ctx.db, key)

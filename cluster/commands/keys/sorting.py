@@ -211,6 +211,7 @@ def _store(ctx: Context, key: bytes, selected: _Selection, options: _SortOptions
         ctx.changed(key, b"sortstore", size)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")
+        ctx.count_deletions(1)
     return size
 
 

@@ -62,6 +62,7 @@ def _delete(server: Server, keys: Iterable[bytes], by: Session | None) -> Comman
             server.key_changed(0, key, b"del", by)
             commands.append([b"DEL", key])
         handle_signals()
+    server.statistics.deletions += len(commands)
     return commands
 
 

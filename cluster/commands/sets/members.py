@@ -173,6 +173,7 @@ def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
         ctx.changed(key, b"spop", value.size())
         ctx.db.delete(key)
         ctx.changed(key, b"del", 0)
+        ctx.count_deletions(1)
         ctx.propagate_as([b"DEL", key])
         return reply
     found, out = value.draw(ctx.server.random, count), ctx.reply()

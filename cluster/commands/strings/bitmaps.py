@@ -217,6 +217,7 @@ def _combine(ctx: Context, operation: bytes, destination: bytes, keys: tuple[byt
         ctx.changed(destination, b"set")
     elif ctx.db.discard(destination):
         ctx.changed(destination, b"del")
+        ctx.count_deletions(1)
     if operation in _NOT_IN_REDIS7 and ctx.propagates():  # A Redis 7.0 replica lacks these operations.
         ctx.propagate_as([b"SET", destination, bytes(result)] if result else [b"DEL", destination])
     return len(result)

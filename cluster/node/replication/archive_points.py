@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from starling.cluster.core.core import Core
 from starling.cluster.server.server import Server
-from starling.protocol.archiving import NodeState
+from starling.cluster.spec.options import DIRECTIVES, ServerOptions
+from starling.protocol.archiving import REPLAY_DIRECTIVES, NodeState
 from starling.protocol.gossip import slotset
 from starling.protocol.integers import parse_integer
 from starling.protocol.keyslot import SLOTS
@@ -45,6 +46,10 @@ def answer_point(server: Server, lag: bytes) -> Reply:
         keys=sum(map(len, server.databases)),
         databases=len(server.databases),
         archives=[each.archive_id for each in server.primary_side.links if each.archive_id],
+        clock_ms=server.host.unix_us() // 1000,
+        flushes=server.statistics.flushes,
+        deletions=server.statistics.deletions,
+        settings=_replay_settings(server.options),
     )
     if replication.earlier_ids:
         state.earlier_id, state.earlier_offset = replication.earlier_ids[0]
@@ -53,6 +58,11 @@ def answer_point(server: Server, lag: bytes) -> Reply:
     elif state.is_primary:
         state.slots = [[0, SLOTS - 1]]
     return state.encode()
+
+
+def _replay_settings(options: ServerOptions) -> dict[str, str]:
+    directives = (DIRECTIVES[name] for name in REPLAY_DIRECTIVES)
+    return options.get(each.name for each in directives if options.value(each) != each.default)
 
 
 def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:

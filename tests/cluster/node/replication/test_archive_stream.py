@@ -1,5 +1,7 @@
 """Tests what a node offers `starling archive`, and that the archiver counts as no replica."""
 
+from dataclasses import replace
+
 import pytest
 
 from starling.protocol.archiving import NodeState
@@ -31,7 +33,7 @@ def test_the_stream_starts_without_a_snapshot_and_reaches_each_point():
     Raw(cluster, host).send("SELECT 2", "MULTI", "SET a 1", "SET b 2", "EXEC")
     state, stream = point(host), archiver.take()
     assert encoded("SELECT 2", "MULTI", "SET a 1", "SET b 2", "EXEC") in stream
-    assert state == NodeState(
+    assert replace(state, clock_ms=0) == NodeState(
         True, archiver.id, archiver.start + len(stream), keys=3, slots=[[0, 16383]], archives=["prod"]
     )
     assert info_fields(host.call("INFO"))["sync_full"] == "0"
