@@ -142,7 +142,7 @@ class Components:
         slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
         promises, local_copy, management = state.promises, state.local_copy, state.management
         self.manual_status = ManualFailoverStatus()
-        self.auto_switch = AutoSwitch(env, outbox, members, slot_map)
+        self.auto_switch = AutoSwitch(env, outbox, members, slot_map, voters)
         self.records = SyncRecords(env, outbox, members, voters, votes, promises, management)
         self.read_lease = ReadLease(
             env, outbox, members, voters, slot_map, promises, self.records, self.prober

@@ -90,6 +90,7 @@ class Settings:
       `appendfsync always`.
     - `write_acks`: the value of cluster-write-acks that is in effect. For `auto`, that is 0 until the whole
       cluster allows it (failover/write_acks/auto_switch.py), and then AUTO.
+    - `prepares_auto_acks`: `auto` waits only for the first list of voters.
     """
 
     node_timeout_ms: int = 15000
@@ -106,6 +107,7 @@ class Settings:
     write_acks: int = 0
     wants_auto_acks: bool = False
     allows_auto_acks: bool = False
+    prepares_auto_acks: bool = False
     require_full_coverage: bool = True
     allow_reads_when_down: bool = False
     allow_pubsub_when_down: bool = True

@@ -417,6 +417,44 @@ def test_it_acts_as_0_until_the_last_member_is_upgraded_and_never_reverts():
     assert acks() == "auto"
 
 
+def upgrade_but_one(**settings):
+    """Returns a cluster with `auto` whose last host is down, and was last seen to run release 1.4."""
+    shard = Shard(**DEFAULTS | {"cluster_write_acks": "0"} | settings)
+    old = shard.hosts[-1]
+    shard.restart(old)
+    old.node.core.me.capabilities = RELEASE_1_4
+    shard.settle()
+    shard.changed["cluster-write-acks"] = "auto"
+    config_set(shard.hosts[:-1], "cluster-write-acks", "auto")
+    old.crash()
+    shard.until(lambda: shard.primary.core.peers[old.node_id].failed, 3 * TIMEOUT_MS)
+    return shard
+
+
+def longest_write_of_last_upgrade(shard):
+    shard.restart(shard.hosts[-1])
+    took_ms = []
+    while not in_sync(shard.primary):
+        assert len(took_ms) < 200
+        took_ms.append(timed_write(shard))
+    return max(took_ms)
+
+
+def test_after_an_upgrade_writes_do_not_wait_for_slow_disks_to_store_the_first_list_of_voters():
+    shard = upgrade_but_one(appendfsync="everysec")
+    set_fault(shard.hosts[:-1], "slow", 100)
+    assert longest_write_of_last_upgrade(shard) < 800
+
+
+def test_after_an_upgrade_writes_do_not_wait_for_a_silent_primary_to_accept_the_first_list_of_voters():
+    shard = upgrade_but_one()
+    shard.isolate(shard.hosts[1])
+    shard.changed["cluster-require-full-coverage"] = "no"
+    config_set(shard.hosts[:-1], "cluster-require-full-coverage", "no")
+    assert longest_write_of_last_upgrade(shard) < 500
+    shard.until(lambda: owns_slots(shard.hosts[4]), 3 * TIMEOUT_MS)
+
+
 def test_a_node_that_is_reset_does_not_take_the_switch_to_its_next_cluster():
     shard = formed()
     assert shard.replica.call("CLUSTER", "RESET", "HARD") == b"OK"
