@@ -190,7 +190,7 @@ def _detach(log: str) -> None:
         (0, os.devnull, os.O_RDONLY),
         (1, log, os.O_WRONLY | os.O_APPEND | os.O_CREAT),
     ):
-        descriptor = os.open(path, flags, 0o666)
+        descriptor = os.open(path, flags, 0o640)
         os.dup2(descriptor, target)
         os.close(descriptor)
     os.dup2(1, 2)

@@ -78,7 +78,7 @@ def start_detached(
     args: Sequence[str], folder: Path | str, log: Path, variables: Mapping[str, str] | None = None
 ) -> subprocess.Popen[bytes]:
     """Runs a command that ignores our Ctrl-C and appends its output to `log`."""
-    with log.open("ab") as output:
+    with open(log, "ab", opener=lambda path, flags: os.open(path, flags, 0o640)) as output:
         return subprocess.Popen(
             args,
             cwd=folder,

@@ -38,6 +38,7 @@ def test_node_is_started_with_its_options_and_stopped_by_its_pidfile(node_dir: N
     process = start(node_dir, {"cluster-node-timeout": "1000", "save": "900 1"}, SLEEPER)
     wait_for_output(node_dir)
     assert node_dir.pid() == process.pid
+    assert not node_dir.log.stat().st_mode & 0o137
     fixed = f"--port 7000 --dir {node_dir.folder} --cluster-enabled yes"
     assert node_dir.log.read_text() == f"{fixed} --cluster-node-timeout 1000 --save 900 1\n"
     assert stop([node_dir]) == [node_dir]
