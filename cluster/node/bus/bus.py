@@ -519,14 +519,16 @@ class Bus:
             return
         self._mismatched.add(source[:2])
         what = "a cluster-secret or tls-cluster, and this node has neither"
+        advice = "Give all nodes of the cluster the same cluster-secret and tls-cluster."
         if self._uses_keys:
-            what = "a cluster-secret, tls-cluster or the open bus of release 1.4, unlike this node"
+            what = "the open bus of release 1.4, a cluster-secret or tls-cluster, unlike this node"
+            advice = "Upgrade it if it runs release 1.4, or else give all nodes the same settings."
         elif self.keyring is not None:
             what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(
             "warning",
             f"The node at cluster bus {source.host}:{source.port} has {what}, so the two cannot communicate. "
-            "Give all nodes of the cluster the same cluster-secret and tls-cluster.",
+            + advice,
         )
 
 

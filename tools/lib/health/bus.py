@@ -22,7 +22,7 @@ BUS_UNREACHABLE = Kind(
     "bus-unreachable",
     Severity.WARNING,
     "A node answers on its client port, but another member flags it as PFAIL or FAIL",
-    _REPAIR,
+    f"{_REPAIR}. Upgrade a node that returned to release 1.4 after the bus had closed",
 )
 OPEN_BUS = Kind(
     "open-bus",
