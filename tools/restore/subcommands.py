@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
-from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,6 +16,7 @@ from starling.tools.lib.client.connection import Access, parse_address
 from starling.tools.lib.console.arguments import Yes, confirm
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt
 from starling.tools.lib.console.output import print_error, say
+from starling.tools.lib.console.times import parse_time_ms
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import with_directive
@@ -100,11 +100,12 @@ def restore(
         raise AdminError("--replace and --skip-existing are mutually exclusive")
     address, patterns, run = parse_address(where), [*map(os.fsencode, match or ())], None
     try:
+        at_ms = None if at is None else parse_time_ms("--at", at)
         with (
             sigterm_as_interrupt(),
             rare_collections(),
             closing(Nodes(address, access, say)) as nodes,
-            _inputs(sources, _time_ms(at), database, patterns, with_settings=with_settings) as inputs,
+            _inputs(sources, at_ms, database, patterns, with_settings=with_settings) as inputs,
         ):
             options = RestoreOptions(
                 replace, skip_unsupported, skip_existing, with_settings, keep_passwords, timeout
@@ -140,15 +141,3 @@ def _inputs(
         raise AdminError(f"--at needs one archive, and {' '.join(sources)} is none")
     with ExitStack() as stack:
         yield Inputs([stack.enter_context(local_path(each)) for each in sources], database, patterns)
-
-
-def _time_ms(text: str | None) -> int | None:
-    if text is None:
-        return None
-    try:
-        time = datetime.fromisoformat(text)
-    except ValueError:
-        raise AdminError(f"--at needs a time such as 2027-01-04T14:03:07Z, not {text!r}") from None
-    if time.tzinfo is None:
-        raise AdminError("--at needs a time zone: add Z for UTC, or an offset such as +01:00")
-    return (time - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)

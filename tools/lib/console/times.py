@@ -1,0 +1,111 @@
+"""Parses times and durations as people type or paste them, and refuses those that have two readings."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+
+from starling.tools.lib.errors import AdminError
+
+_MILLISECOND = timedelta(milliseconds=1)
+_EXAMPLE = "2027-01-04T14:03:07Z"
+_ZONE_ADVICE = "Z for UTC, or an offset such as +01:00"
+# dateutil guesses: it takes 14.30 for a day, reverses the sign in UTC+1, and skips what it has no use for.
+# So it gets only texts of this shape, and without their zone.
+_TIME = re.compile(
+    r"""(?P<date>[^:]*?) (?:^|[\s:_]|(?<=\d)T)
+    (?P<clock>\d\d?:\d\d (?::\d\d (?:[.,]\d+)?)? (?:\s?[AP]M)? | (?<=T)\d{4}(?:\d\d(?:\.\d+)?)?)
+    (?P<year>\s\d{4})? \s?
+    (?: (?:UTC|GMT)?\s? (?P<sign>[+-]) (?P<hours>0?\d|1[0-4]) (?::?(?P<minutes>[0-5]\d))? (?:\s[A-Z]{3,5})?
+      | (?P<zone>[A-Z]{1,5}) )?
+    (?P<late_year>\s\d{4})? (?:\s\(.*\))?""",
+    re.VERBOSE | re.ASCII,
+)
+_YEAR_FIRST = re.compile(r"\d{4}([-/.])\d\d?\1\d\d?|\d{8}")
+_MONTH_NAME = re.compile("JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC")
+_LONG_UNITS = {
+    "ms": "msecs?|millis(?:econds?)?",
+    "s": "sec(?:ond)?s?",
+    "m": "min(?:ute)?s?",
+    "h": "h(?:ou)?rs?",
+    "d": "days?",
+    "w": "w(?:ee)?ks?",
+    "y": "y(?:ea)?rs?",
+}
+
+
+def parse_time_ms(flag: str, text: str) -> int:
+    """Returns Unix milliseconds for a Unix time, or a date with a time and a zone. Raises AdminError."""
+    bare = " ".join(text.upper().split()).strip("\"'[]")
+    if unix := re.fullmatch(r"@?([0-9]{10})(?:\.([0-9]+)|([0-9]{3}))?", bare):
+        return int(unix[1] + (unix[2] or unix[3] or "").ljust(3, "0")[:3])
+    if not (parts := _TIME.fullmatch(bare)):
+        raise AdminError(
+            f"{flag} needs a time such as {_EXAMPLE}, with colons in the time of day, "
+            f"or Unix seconds or milliseconds, not {text!r}"
+        )
+    try:
+        date = f"{parts['date']}{parts['year'] or ''}{parts['late_year'] or ''}".strip(" ,")
+        time = _local_time(date, parts["clock"])
+        return (
+            time.replace(tzinfo=UTC) - datetime.fromtimestamp(0, UTC) - _offset(parts, time)
+        ) // _MILLISECOND
+    except (ValueError, OverflowError) as error:
+        raise AdminError(f"{flag} cannot be {text!r}: {error}") from None
+
+
+def _local_time(date: str, clock: str) -> datetime:
+    from dateutil.parser import parse
+
+    numbers = sorted(map(len, re.findall(r"\d+", date)))
+    if not _YEAR_FIRST.fullmatch(date) and not (_MONTH_NAME.search(date) and numbers in ([1, 4], [2, 4])):
+        raise ValueError("it needs a whole date in a clear order, such as 2027-01-04 or 4 Jan 2027")
+    # dateutil takes missing fields from the default, and would accept a date whose numbers mean other things.
+    first, second = (parse(date, default=datetime(each, 1, each), ignoretz=True) for each in (1, 2))
+    if first != second:
+        raise ValueError("it needs a day and a year")
+    time: datetime = parse(f"{first.date()}T{clock}")
+    return time
+
+
+def _offset(parts: re.Match[str], time: datetime) -> timedelta:
+    from zoneinfo import ZoneInfo, available_timezones
+
+    if sign := parts["sign"]:
+        return timedelta(hours=int(sign + parts["hours"]), minutes=int(sign + (parts["minutes"] or "0")))
+    if not (name := parts["zone"]):
+        raise ValueError(f"it needs a time zone: add {_ZONE_ADVICE}")
+    if name in ("Z", "UT", "UTC", "GMT"):
+        return timedelta()
+    # The hour in which summer time ends occurs twice, under two names.
+    times = (
+        time.replace(tzinfo=ZoneInfo(key), fold=fold) for key in available_timezones() for fold in (0, 1)
+    )
+    offsets = {each.utcoffset() or timedelta() for each in times if each.tzname() == name}
+    if len(offsets) != 1:
+        problem = "is the name of several time zones" if offsets else "is no known time zone on that date"
+        raise ValueError(f"{name} {problem}; write {_ZONE_ADVICE}")
+    return offsets.pop()
+
+
+def parse_duration_ms(flag: str, text: str) -> int:
+    """Parses a duration such as 500ms, 1h30m or "7 days". A year has 365 days. Raises AdminError."""
+    import durationpy
+
+    if re.search(r"\d\s*(M|(?i:mm|mos?|mons?|mths?|months?))(?![A-Za-z])", text):
+        raise AdminError(
+            f"{flag} cannot be {text!r}: months differ in length, so write days, as in 180d, "
+            "or minutes with a small m"
+        )
+    short = re.sub(r"(?<=[a-z])[\s,]+(and\s+)?(?=\d)|\s+(?=[a-z])", "", text.strip().lower())
+    for unit, names in _LONG_UNITS.items():
+        short = re.sub(rf"(?<=\d)(?:{names})(?![a-z])", unit, short)
+    try:
+        duration: timedelta = durationpy.from_str(short)
+    except ValueError:
+        raise AdminError(
+            f"{flag} needs a number and a unit, such as 500ms, 1s, 1h30m or 7d, not {text!r}"
+        ) from None
+    if duration < timedelta():
+        raise AdminError(f"{flag} cannot be negative")
+    return round(duration / _MILLISECOND)
