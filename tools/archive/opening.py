@@ -64,9 +64,9 @@ def open_archive(location: Location, states: Collection[NodeState], members: Col
 
 
 def _require_conditional_writes(location: Location) -> None:
-    """Only they keep a second archiver from replacing segments."""
+    """Only they keep a second archiver from replacing segments. Equal content would count as stored."""
     with suppress(FileExistsError):
-        location.create(ARCHIVE_NAME, io.BytesIO(b"".join(location.read(ARCHIVE_NAME))))
+        location.create(ARCHIVE_NAME, io.BytesIO(b"".join(location.read(ARCHIVE_NAME)) + b"\n"))
         raise AdminError(f"{location} overwrites objects despite If-None-Match, so it cannot hold an archive")
 
 

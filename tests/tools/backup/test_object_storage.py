@@ -11,14 +11,15 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.storage import s3
+from starling.tools.lib.storage import retries, s3
 from starling.tools.lib.storage.locations import exists, open_location
 from tests.tools.backup.helpers import assert_equal, at, before, commands, contents, fill, ports
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
 
 
-def test_one_writer_wins_and_its_object_survives_an_outage(object_storage):
+def test_one_writer_wins_and_its_object_survives_an_outage(object_storage, monkeypatch):
+    monkeypatch.setattr(retries, "PAUSES_S", (0.1, 0.1))
     location = open_location(object_storage.url)
 
     def create(number):
@@ -69,17 +70,17 @@ def test_a_large_object_is_stored_in_parts_and_only_whole(object_storage):
 def test_a_failure_never_looks_like_an_empty_location(object_storage, monkeypatch):
     def check(url, message):
         location = open_location(url)
-        for call in (exists, s3.Bucket.sizes, s3.Bucket.delete):
+        for call in (exists, retries.Retrying.entries, retries.Retrying.delete):
             with pytest.raises(OSError, match=message) as raised:
                 call(location, "log")
-            assert type(raised.value) is OSError and "hunter2" not in str(raised.value)
+            assert not isinstance(raised.value, FileNotFoundError) and "hunter2" not in str(raised.value)
 
     check("s3://absent/prefix", "NoSuchBucket")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "hunter2")
     check(object_storage.url, "SignatureDoesNotMatch")
     with object_storage.frozen():
         monkeypatch.setenv("AWS_TIMEOUT", "50ms")
-        monkeypatch.setitem(s3._RETRIES, "max_retries", 0)
+        monkeypatch.setattr(retries, "PAUSES_S", ())
         check(object_storage.url, "TimedOut")
 
 

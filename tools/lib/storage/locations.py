@@ -11,42 +11,19 @@ from collections.abc import Iterator
 from contextlib import suppress
 from heapq import nsmallest
 from pathlib import Path
-from typing import BinaryIO, NamedTuple, Protocol
+from typing import BinaryIO
 
 from starling.cluster.node.os.system import sync_file
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.durable import make_folder, sync_folder
+from starling.tools.lib.storage.interface import Entry as Entry
+from starling.tools.lib.storage.interface import Location as Location
+from starling.tools.lib.storage.retries import Retrying
 
 ARCHIVE_NAME = "archive.json"
 """The object that marks a location as an archive."""
 CHUNK_BYTES = 1 << 20
 _PARTIAL = ".partial"
-
-
-class Entry(NamedTuple):
-    """An object in a listing. `stamp` changes if anything overwrites the object."""
-
-    size: int
-    stamp: str
-
-
-class Location(Protocol):
-    """Named objects that never change. A name may have one `/`. str() gives the path or URL.
-
-    The methods may be called from several threads. They raise OSError, within a bounded time.
-    """
-
-    def create(self, name: str, content: BinaryIO) -> None:
-        """Stores the rest of a file durably and whole, or raises FileExistsError if the name is taken."""
-
-    def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
-        """Yields an object, or its first `limit` bytes, in chunks. Raises FileNotFoundError."""
-
-    def entries(self, folder: str, after: str = "", limit: int | None = None) -> dict[str, Entry]:
-        """Lists the objects in a folder by their names within it: the first `limit` that follow `after`."""
-
-    def delete(self, name: str) -> None:
-        """A missing object is no error."""
 
 
 class Folder:
@@ -76,7 +53,7 @@ class Folder:
             raise
         finally:
             partial.unlink(missing_ok=True)
-        sync_folder(path.parent)
+            sync_folder(path.parent)  # Also if the name is taken: an earlier attempt may have failed here.
 
     def read(self, name: str, limit: int | None = None) -> Iterator[bytes]:
         with (self.path / name).open("rb") as file:
@@ -114,11 +91,11 @@ def is_url(text: str) -> bool:
 def open_location(text: str) -> Location:
     """Takes a path or a URL, and sends no request yet. Raises AdminError."""
     if not is_url(text):
-        return Folder(Path(text))
+        return Retrying(Folder(Path(text)))
     if not text.startswith("s3://"):
         raise AdminError(f"{text.partition(':')[0]}:// is not supported; give a folder or s3://BUCKET/PREFIX")
     try:
         from starling.tools.lib.storage.s3 import Bucket
     except ImportError as error:
         raise AdminError(f"s3:// needs the extra `s3`: pip install obstore ({error})") from error
-    return Bucket(text)
+    return Retrying(Bucket(text))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import secrets
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -29,7 +30,8 @@ def uploading(location: Location) -> Iterator[Path]:
     _require_unused(location)
     try:
         # This keeps a second backup out, and shows before any snapshot whether we may write.
-        location.create(_CLAIM, io.BytesIO())
+        # The random content distinguishes our own claim from another's after a lost answer.
+        location.create(_CLAIM, io.BytesIO(secrets.token_hex(16).encode()))
     except FileExistsError:
         raise AdminError(f"{location} holds a running or unfinished backup; choose another prefix") from None
     try:
@@ -58,16 +60,17 @@ def _upload(folder: Path, location: Location) -> None:
             with Stage(out, "uploading", sum(path.stat().st_size for path in paths)) as stage:
                 stage.done_bytes = lambda: sum(file.tell() for file in files)
                 for path, file in zip(paths, files, strict=True):
+                    stored.append(path.name)  # An upload that fails may have been stored all the same.
                     location.create(path.name, file)
-                    stored.append(path.name)
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, FileExistsError):
+                stored.pop()  # That object is not ours.
             with suppress(OSError):
                 for name in stored:
                     location.delete(name)
             raise
         # The files stay if this fails, since the manifest may have been stored all the same.
-        with suppress(FileExistsError):  # Under the claim, only a retried request can find one.
-            location.create(manifest.NAME, stack.enter_context((folder / manifest.NAME).open("rb")))
+        location.create(manifest.NAME, stack.enter_context((folder / manifest.NAME).open("rb")))
 
 
 @contextmanager

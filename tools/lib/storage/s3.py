@@ -9,15 +9,16 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from obstore.exceptions import AlreadyExistsError, BaseError
+from obstore.exceptions import AlreadyExistsError, BaseError, GenericError
 from obstore.store import S3Store
 
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.storage.locations import Entry
+from starling.tools.lib.storage.interface import Entry, RefusedError
 
 if TYPE_CHECKING:
     from obstore.store import ClientConfig, RetryConfig
@@ -28,7 +29,14 @@ PART_BYTES = 8 << 20
 _PARTS_MAX = 10_000
 _PARTS_AT_ONCE = 3
 _REQUEST_TIMEOUT = "25s"
-_RETRIES: RetryConfig = {"max_retries": 4, "retry_timeout": timedelta(seconds=5)}
+_PART_RETRIES: RetryConfig = {
+    "max_retries": 6,
+    "backoff": {"init_backoff": timedelta(seconds=0.25)},
+    "retry_timeout": timedelta(minutes=3),  # It counts from the first attempt, so it must outlast one.
+}
+"""`Retrying` repeats whole calls. Within a large object, obstore first repeats the part that has failed."""
+_PASSING_STATUSES = (408, 409, 429, 499)
+_PASSING_CODES = re.compile(r"<Code>(RequestTimeout|IncompleteBody|BadDigest|NoSuchUpload|[\w.]*Throttl\w*)<")
 _SENT_VARIABLE = re.compile(r"AWS_\w*(ACCESS_KEY|KEY_ID|TOKEN|REGION)")
 _SECRET_VARIABLE = re.compile(r"AWS_\w*(SECRET_ACCESS_KEY|TOKEN|KEY_BASE64)")
 
@@ -50,7 +58,9 @@ class Bucket:
         try:
             if authority := os.environ.get("AWS_CA_BUNDLE"):
                 options["root_certificate"] = Path(authority).read_bytes()
-            self._store = S3Store(parts[1], prefix=parts[2], client_options=options, retry_config=_RETRIES)
+            store = partial(S3Store, parts[1], prefix=parts[2], client_options=options)
+            self._store = store(retry_config={"max_retries": 0})
+            self._part_store = store(retry_config=_PART_RETRIES)
         except (BaseError, ValueError, OSError) as error:
             raise AdminError(f"cannot use {self}: {_reason(error)}") from None
 
@@ -61,9 +71,10 @@ class Bucket:
         is_in_memory = isinstance(content, io.BytesIO)  # A segment needs the condition at any size.
         start = content.read(-1 if is_in_memory else CONDITIONAL_BYTES + 1)
         if is_in_memory or len(start) <= CONDITIONAL_BYTES:
-            with self._translating(name):
+            with self._translating(name), suppress(AlreadyExistsError):
                 self._store.put(name, start, mode="create", use_multipart=False)
-            return
+                return
+            raise FileExistsError(errno.EEXIST, "the object exists", f"{self}/{name}")
         with suppress(FileNotFoundError):  # obstore has no condition for an upload in parts.
             next(self.read(name, 1), None)
             raise FileExistsError(errno.EEXIST, "the object exists", f"{self}/{name}")
@@ -84,7 +95,7 @@ class Bucket:
         try:
             with self._translating(name):
                 part_bytes = max(PART_BYTES, size // _PARTS_MAX + 1)
-                self._store.put(name, chunks(), chunk_size=part_bytes, max_concurrency=_PARTS_AT_ONCE)
+                self._part_store.put(name, chunks(), chunk_size=part_bytes, max_concurrency=_PARTS_AT_ONCE)
         finally:
             if failures:  # obstore turns them into errors of its own.
                 raise failures[0]
@@ -95,7 +106,7 @@ class Bucket:
         while position < end:
             with self._translating(name):
                 try:
-                    part = self._store.get(
+                    part = (self._part_store if position else self._store).get(
                         name, options={"range": (position, min(end, position + PART_BYTES))}
                     )
                 except BaseError as error:
@@ -123,13 +134,11 @@ class Bucket:
     def _translating(self, name: str) -> Iterator[None]:
         try:
             yield
-        except AlreadyExistsError:
-            raise FileExistsError(errno.EEXIST, "the object exists", f"{self}/{name}") from None
         except (BaseError, OSError, ValueError) as error:
             # A missing bucket, or a server that is no object store, also answers with 404.
             if isinstance(error, FileNotFoundError) and "<Code>NoSuchKey<" in str(error):
                 raise FileNotFoundError(errno.ENOENT, "no such object", f"{self}/{name}") from None
-            raise OSError(f"{self}/{name}: {_reason(error)}") from None
+            raise _error_type(error)(f"{self}/{name}: {_reason(error)}") from None
 
 
 def _check_environment() -> None:
@@ -141,6 +150,20 @@ def _check_environment() -> None:
             raise AdminError(f"{name} must be a URL such as https://HOST:PORT")
         if _SENT_VARIABLE.fullmatch(name) and not re.fullmatch(r"[!-~]*", value):
             raise AdminError(f"{name} has a space, a line break or another invalid character")
+
+
+def _error_type(error: Exception) -> type[OSError]:
+    """obstore has one type for most failures, and gives their HTTP status and S3 code only in its message."""
+    text = str(error)
+    if _PASSING_CODES.search(text):
+        return OSError
+    if found := re.search(r"status code: (\d{3})", text):
+        status = int(found[1])
+        is_passing = status in _PASSING_STATUSES or (status >= 500 and status not in (501, 507))
+        return OSError if is_passing else RefusedError
+    if not isinstance(error, GenericError) or re.search("InvalidCertificate|BareRedirect", text):
+        return RefusedError
+    return TimeoutError if re.search("TimedOut|kind: Timeout", text) else OSError
 
 
 def _reason(error: Exception) -> str:
