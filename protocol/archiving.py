@@ -17,8 +17,20 @@ from typing import Final
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
 NO_CONTINUE: Final = "NOCONTINUE"
-REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes",)
+ALIASES_DIRECTIVE: Final = "archive-replay-aliases"
+REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", ALIASES_DIRECTIVE)
 """The directives that affect the replay of a stream. An archive can set no others on a temporary node."""
+
+
+def encode_aliases(aliases: dict[bytes, bytes]) -> str:
+    """Takes the built-in name for each name from `rename-command`, which can contain any byte."""
+    return ",".join(f"{new.hex()}:{old.hex()}" for new, old in sorted(aliases.items()))
+
+
+def decode_aliases(text: str) -> dict[bytes, bytes]:
+    """Raises ValueError."""
+    pairs = (each.split(":") for each in text.split(",") if each)
+    return {bytes.fromhex(new): bytes.fromhex(old) for new, old in pairs}
 
 
 @dataclass(slots=True)

@@ -257,6 +257,13 @@ class CommandTable:
         self._recent_name = self._recent_child = b""
         self._recent: CommandEntry | None = None
 
+    def add_aliases(self, aliases: dict[bytes, bytes]) -> None:
+        """Takes further names, each with a built-in name. Raises ValueError if that is unknown."""
+        for alias, name in aliases.items():
+            if name not in COMMANDS:
+                raise ValueError("No such command in archive-replay-aliases")
+            self.specs[alias] = COMMANDS[name]
+
     def get(self, name: bytes) -> CommandEntry | None:
         """Returns the entry of a top-level command, ignoring case, or None if the command is unknown."""
         name = name.lower()

@@ -24,6 +24,7 @@ from starling.cluster.engine.expiry import install_expiry_callbacks
 from starling.cluster.engine.library_commands import record_effects
 from starling.cluster.engine.lost_slots import LostSlots
 from starling.cluster.engine.propagate import Propagation, WriteObserver
+from starling.cluster.engine.renames import Renames
 from starling.cluster.engine.routed import (
     ENTRY_CHECKS,
     FAN_OUT_CHECKS,
@@ -42,6 +43,7 @@ from starling.cluster.session.session import NO_KEYS, Kind, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec
+from starling.protocol.archiving import decode_aliases
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, NO_REPLY, QUEUED, ErrorReply, Reply
@@ -79,6 +81,10 @@ class Engine:
         self._table = CommandTable(
             server.statistics, server.options.rename_command, partial(record_effects, propagation)
         )
+        renames = Renames(server, self._table.specs) if server.options.rename_command else None
+        self.aliases = {} if renames is None else renames.aliases
+        propagation.renamer = None if renames is None else renames.propagated
+        self._table.add_aliases(decode_aliases(server.options.archive_replay_aliases))
         self._hot, self._last_name = self._table.hot, b""
         self._last_entry: CommandEntry | None = None
         self._sentinel_table = CommandTable(server.statistics)

@@ -72,7 +72,7 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
     if server.scripting.running is not None:
         server.scripting.running.has_written = True  # SCRIPT KILL must refuse from now on
     if not server.loading:
-        propagation.add_call(database, argv, None, ALL)
+        propagation.add_call(database, ctx.argv, [argv], ALL)
 
 
 def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:

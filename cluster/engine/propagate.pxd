@@ -19,7 +19,7 @@ cdef class Propagation:
     cdef AofBuffer _aof_buffer
     cdef Replication _replication
     cdef object _out_of_memory
-    cdef public object observer
+    cdef public object observer, renamer
     cdef public WriteList unsafe
     cdef public list pending
     cdef list _spare

@@ -27,6 +27,7 @@ _AOF, _REPLICAS, _OBSERVER = 1, 2, 4
 REPLICAS, ALL = _REPLICAS, _AOF | _REPLICAS
 
 WriteObserver = Callable[[list[list[bytes]]], None]
+Renamer = Callable[[list[bytes], list[list[bytes]] | None], list[list[bytes]] | None]
 
 
 class WriteList:
@@ -54,6 +55,7 @@ class Propagation:
         "depth",
         "observer",
         "pending",
+        "renamer",
         "targets",
         "unsafe",
     )
@@ -74,6 +76,8 @@ class Propagation:
         self.unsafe = WriteList()
         self.observer: WriteObserver | None = None
         """Receives the writes of each flush(), without MULTI and EXEC, whatever `targets` says."""
+        self.renamer: Renamer | None = None
+        """Renames.propagated(), if the node has `rename-command`."""
 
     def _wanted(self, targets: int, allowed: int) -> int:
         """Returns the destinations that are in both bit masks and that this node uses."""
@@ -99,6 +103,8 @@ class Propagation:
         targets = self._wanted(targets, self.targets)
         if not targets:
             return
+        if self.renamer is not None:
+            rewritten = self.renamer(argv, rewritten)
         if rewritten is None:
             self.pending.append((database, argv, targets))
             return

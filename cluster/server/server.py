@@ -70,6 +70,9 @@ class Runner(Protocol):
     commands, or act on other clients. The Engine class implements it.
     """
 
+    aliases: dict[bytes, bytes]
+    """The built-in name for each name from `rename-command` that the replication stream may contain."""
+
     def run_script(
         self,
         ctx: Context,

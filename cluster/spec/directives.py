@@ -41,6 +41,7 @@ from starling.cluster.spec.seeds import parse_seeds
 
 STARLING_ONLY = frozenset(
     (
+        "archive-replay-aliases",
         "cluster-balance",
         "cluster-found",
         "cluster-maintenance-notifications",
@@ -371,7 +372,10 @@ class Directives:
     load_library = Lines(1, 1)
     """A Python file with custom commands and functions. See docs/extending.md."""
     rename_command = Lines(2, 2)
-    """Rename a command. An empty new name disables it. Replication and the AOF can still use the old name."""
+    """Rename a command. An empty new name disables it. Replicas and the AOF get the built-in name, except
+    while a Redis server is a replica, or if another command has taken that name."""
+    archive_replay_aliases = Text(hidden=True, immutable=True)
+    """Internal: the names from `rename-command` in the stream that a restore's temporary node replays."""
 
     # Testing
     use_exit_on_panic = Boolean(default=False, hidden=True, shared=False)

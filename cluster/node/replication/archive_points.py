@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from starling.cluster.core.core import Core
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import DIRECTIVES, ServerOptions
-from starling.protocol.archiving import REPLAY_DIRECTIVES, NodeState
+from starling.cluster.spec.options import DIRECTIVES
+from starling.protocol.archiving import ALIASES_DIRECTIVE, REPLAY_DIRECTIVES, NodeState, encode_aliases
 from starling.protocol.gossip import slotset
 from starling.protocol.integers import parse_integer
 from starling.protocol.keyslot import SLOTS
@@ -49,7 +49,7 @@ def answer_point(server: Server, lag: bytes) -> Reply:
         clock_ms=server.host.unix_us() // 1000,
         flushes=server.statistics.flushes,
         deletions=server.statistics.deletions,
-        settings=_replay_settings(server.options),
+        settings=_replay_settings(server),
     )
     if replication.earlier_ids:
         state.earlier_id, state.earlier_offset = replication.earlier_ids[0]
@@ -60,9 +60,12 @@ def answer_point(server: Server, lag: bytes) -> Reply:
     return state.encode()
 
 
-def _replay_settings(options: ServerOptions) -> dict[str, str]:
-    directives = (DIRECTIVES[name] for name in REPLAY_DIRECTIVES)
-    return options.get(each.name for each in directives if options.value(each) != each.default)
+def _replay_settings(server: Server) -> dict[str, str]:
+    options, directives = server.options, (DIRECTIVES[name] for name in REPLAY_DIRECTIVES)
+    settings = options.get(each.name for each in directives if options.value(each) != each.default)
+    if server.runner.aliases:
+        settings[ALIASES_DIRECTIVE] = encode_aliases(server.runner.aliases)
+    return settings
 
 
 def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import tempfile
@@ -18,6 +19,7 @@ from redis.retry import Retry
 
 from starling.cluster.node.config.secret_sources import VARIABLES
 from starling.cluster.node.os.system import signal_on_parent_death
+from starling.protocol.archiving import REPLAY_DIRECTIVES
 from starling.tools.lib.archives.points import ShardPoint
 from starling.tools.lib.client.waiting import sleep_unless
 from starling.tools.lib.console.output import out
@@ -26,6 +28,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.processes import NODE_COMMAND
 
 _START_S = 120
+_PLAIN_VALUE = re.compile(r"[0-9a-z][0-9a-z.:,]*")
 _SOCKET_FOLDER_BYTES_MAX = 80
 """The path of a Unix socket has about 100 bytes at most."""
 
@@ -39,7 +42,7 @@ def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.R
         f"--auto-aof-rewrite-percentage 0 --databases {int(shard.state.databases)} --logfile node.log "
         f"--proto-max-bulk-len {1 << 40} --rdbcompression no --appendfsync everysec"
     )
-    command = [*NODE_COMMAND, *arguments.split(), "--save", "", *options, "--unixsocket"]
+    command = [*NODE_COMMAND, *arguments.split(), "--save", "", *_settings(shard), *options, "--unixsocket"]
     short = folder if len(bytes(folder)) < _SOCKET_FOLDER_BYTES_MAX else "/tmp"
     with (
         tempfile.TemporaryDirectory(dir=short) as private,
@@ -64,6 +67,17 @@ def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.R
             ) from error
         finally:
             node.kill()
+
+
+def _settings(shard: ShardPoint) -> Iterator[str]:
+    """Yields the source's settings as arguments. An archive may be damaged or forged, so it must not choose
+    other directives, such as `load-library`, neither by a name nor inside a value.
+    """
+    for name, value in shard.state.settings.items():
+        if name in REPLAY_DIRECTIVES:
+            if not _PLAIN_VALUE.fullmatch(str(value)):
+                raise AdminError(f"the archive has an invalid value of {name} for {shard.address}")
+            yield from (f"--{name}", str(value))
 
 
 def _await_load(node: subprocess.Popen[bytes], client: redis.Redis, folder: Path, shard: ShardPoint) -> None:
