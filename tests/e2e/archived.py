@@ -17,12 +17,12 @@ from unittest.mock import patch
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Node
-from starling.tools.archive.survey import Survey
 from starling.tools.cli import main
+from starling.tools.lib.archiver.connections import Connections
 from starling.tools.lib.archives import replay, temporary_node
-from starling.tools.lib.archives.catalog import Catalog
-from starling.tools.lib.archives.points import Share, choose_shares, stale_slots
-from starling.tools.lib.archives.segments import Header
+from starling.tools.lib.archives.catalog import Catalog, open_catalog
+from starling.tools.lib.archives.download import download
+from starling.tools.lib.archives.points import Point, Share, choose_shares, stale_slots
 from starling.tools.lib.client.connection import Address, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.processes import environment
@@ -86,13 +86,13 @@ class Archive:
         new.replace(self._link)
 
     def catalog(self) -> Catalog:
-        return Catalog(Folder(self.path))
+        return open_catalog(Folder(self.path))
 
-    def next_point(self) -> Header:
+    def next_point(self) -> Point:
         """Waits for a point without stale shards, whose readings have begun after this call."""
         start_ms = now_ms()
 
-        def found() -> Header | None:
+        def found() -> Point | None:
             assert self._process.poll() is None, "the archiver has ended"
             catalog = self.catalog()
             point = catalog.point_at(None)
@@ -101,16 +101,16 @@ class Archive:
 
         return until("a restore point", found, 120, pause_s=0.05, despite=AdminError)
 
-    def points(self) -> list[Header]:
-        catalog = self.catalog()
-        return [each for each in map(catalog.header, catalog.numbers) if not each.problem]
+    def points(self) -> list[Point]:
+        return [each for each in _all_points(self.catalog()) if not each.problem]
 
-    def restored(self, point: Header, shares: Sequence[Share]) -> dict[Key, Value]:
+    def restored(self, point: Point, shares: Sequence[Share]) -> dict[Key, Value]:
         forking = SimpleNamespace(Popen=_forked, DEVNULL=None)
         with tempfile.TemporaryDirectory() as folder, patch.object(temporary_node, "subprocess", forking):
-            return contents(replay.restore_files(self.catalog(), point, shares, Path(folder)))
+            download(self.catalog(), [each.shard for each in shares], point, Path(folder))
+            return contents(replay.restore_files(shares, Path(folder)))
 
-    def mismatches(self, point: Header, data: Mapping[Key, Value] | None = None) -> list[str]:
+    def mismatches(self, point: Point, data: Mapping[Key, Value] | None = None) -> list[str]:
         """Only the slots of a stale shard may be older than the point, and only moving ones may be split."""
         shares, catalog, found = choose_shares(point.shards), self.catalog(), []
         data = self.restored(point, shares) if data is None else data
@@ -118,16 +118,21 @@ class Archive:
         for key in {*data, *self.history.writes}:
             start_ms = min(start for slots, start in starts if key_slot(key[1]) in slots)
             if data.get(key) not in (possible := self.history.possible(key, start_ms, point.time_ms + 1)):
-                found.append(f"point {point.number}: {key} is {data.get(key)}, and none of {possible[:4]}")
+                found.append(f"point {point.serial}: {key} is {data.get(key)}, and none of {possible[:4]}")
         moving = {slot for each in shares for slot in each.arriving}
         split = [name for name in self.history.split_transactions(data) if key_slot(name) not in moving]
-        return found + [f"point {point.number}: the transaction of {name!r} is split" for name in split]
+        return found + [f"point {point.serial}: the transaction of {name!r} is split" for name in split]
+
+
+def _all_points(catalog: Catalog) -> list[Point]:
+    objects = catalog.read(1, catalog.extents[-1].last)
+    return [*{each.serial: each for _, whole in objects for each in whole.points()}.values()]
 
 
 def _start_ms(catalog: Catalog, read_ms: int) -> int:
-    """A reading begins after the segment before it has got its time."""
-    before = catalog.last_before(read_ms - 1)
-    return before.time_ms if before else 0
+    """A reading begins after the point before it has got its time."""
+    times = (each.time_ms for each in _all_points(catalog) if each.time_ms < read_ms)
+    return max(times, default=0)
 
 
 @contextmanager
@@ -141,9 +146,9 @@ def _forked(command: Sequence[str], cwd: Path, **_: Any) -> Iterator[Any]:
 
 
 def _run_with_trap(trap: Path, arguments: list[str]) -> int:
-    create, read = Folder.create, Survey._read
+    create, read = Folder.create, Connections._read_node
 
-    def read_late(self: Survey, address: Address, lag_ms: int) -> Any:
+    def read_late(self: Connections, address: Address, lag_ms: int) -> Any:
         if trap.with_name(f"late-{address[1]}").exists():
             time.sleep(_LATE_S)
         return read(self, address, lag_ms)
@@ -155,7 +160,7 @@ def _run_with_trap(trap: Path, arguments: list[str]) -> int:
         if moment:
             os.kill(os.getpid(), signal.SIGKILL)
 
-    with patch.object(Folder, "create", trapped), patch.object(Survey, "_read", read_late):
+    with patch.object(Folder, "create", trapped), patch.object(Connections, "_read_node", read_late):
         return main(arguments)
 
 

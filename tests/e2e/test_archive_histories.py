@@ -225,7 +225,7 @@ def restore_at(point, archive, folder):
 def check(archive, chosen, real, folder):
     wrong = [each for point in chosen for each in archive.mismatches(point)[:3]]
     for point in real:
-        data = restore_at(point, archive, folder / f"target-{point.number}")
+        data = restore_at(point, archive, folder / f"target-{point.serial}")
         assert data
         wrong += archive.mismatches(point, data)[:3]
     assert not wrong, "\n".join(wrong)
@@ -277,7 +277,7 @@ def write_idle_keys(cluster, archive, count):
 @pytest.mark.release
 def test_keys_that_leave_a_stale_source_stay_in_the_point(tmp_path):
     def stale_points():
-        return [each for each in archive.points() if each.number > first.number and kind_of(each) == "stale"]
+        return [each for each in archive.points() if each.serial > first.serial and kind_of(each) == "stale"]
 
     with archived(tmp_path, replicas=0, node_timeout_ms=60_000) as (cluster, archive):
         write_idle_keys(cluster, archive, 1000)
@@ -321,8 +321,8 @@ def test_a_target_that_was_read_before_its_source_is_refused_and_would_be_found(
     archive, before, after = half_moved
     early = next(each for each in before.shards if each.state.importing)
     others = [each for each in after.shards if each.stream != early.stream]
-    with pytest.raises(NotRestorableError, match="read too early"):
+    with pytest.raises(NotRestorableError, match="has not answered since its source"):
         choose_shares([*others, replace(early, reading=0)])
-    wrong = archive.mismatches(replace(after, shards=[*others, replace(early, reading=99)]))
+    wrong = archive.mismatches(replace(after, shards=[*others, replace(early, reading=10**9)]))
     assert len(wrong) == 2
     assert all("{idle}" in each for each in wrong)

@@ -87,7 +87,7 @@ def test_payloads_backups_and_archives_restore(version, launch, tmp_path, server
 
     sources = {"backup" if version >= 3 else "newer-snapshot/dump.rdb": expected}
     if version >= 9:
-        assert main(["archive", "verify", str(tmp_path / "archive")]) == 0
+        assert main(["archive", "verify", str(tmp_path / "archive"), "--max-age", "off"]) == 0
         sources["archive"] = server_sample["archive"]
     for source, wanted in sources.items():
         node.reset()

@@ -6,19 +6,23 @@ The modules that do the work are imported on use, so that the other subcommands 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, Client, ServerError, parse_address
+from starling.tools.lib.console.arguments import Yes
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt, stop_requests
 from starling.tools.lib.console.output import print_data, say
+from starling.tools.lib.console.times import parse_duration_ms
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
+
+if TYPE_CHECKING:
+    from starling.tools.lib.archives.catalog import Catalog
 
 archive = typer.Typer(no_args_is_help=True, help="Back up continuously, for a restore to any second.")
 app = typer.Typer()
@@ -28,7 +32,6 @@ RULES = (
     "+ping +info +psync +replconf +cluster|nodes +cluster|shards +config|get "
     "+cluster|shared +acl|list +function|list"
 )
-_UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
 _INTERVAL_MS = range(100, 30_001)
 _KEEP_MS_MIN = 1000
 _FAULTS_SHOWN = 20
@@ -45,8 +48,13 @@ def run(
     ],
     place: LocationText,
     keep: Annotated[
-        str, typer.Option(metavar="DURATION", help="How long restore points are kept, such as 36h or 7d.")
-    ] = "7d",
+        str | None,
+        typer.Option(
+            metavar="DURATION",
+            help="How long restore points are kept, such as 36h. The archive remembers it, and only "
+            "`archive keep` shortens it. A new archive keeps 7d.",
+        ),
+    ] = None,
     interval: Annotated[
         str, typer.Option(metavar="DURATION", help="The time between restore points, from 100ms to 30s.")
     ] = "1s",
@@ -54,25 +62,21 @@ def run(
     access: Access,
 ) -> None:
     """Record the writes of a cluster or server until stopped. A restart continues the archive."""
-    from starling.tools.archive.archiver import Archiver
-    from starling.tools.archive.survey import Survey
+    from starling.tools.archive.process import record
+    from starling.tools.lib.archiver.starting import Settings
     from starling.tools.lib.nodes.layout import Nodes
     from starling.tools.lib.nodes.standalone import member_address
     from starling.tools.lib.storage.locations import open_location
 
-    keep_ms, interval_ms = _duration_ms("--keep", keep), _duration_ms("--interval", interval)
-    if interval_ms not in _INTERVAL_MS or keep_ms < _KEEP_MS_MIN:
-        raise AdminError("--interval must be from 100ms to 30s, and --keep at least 1s")
-    location = open_location(place)
+    keep_ms = None if keep is None else _keep_ms("--keep", keep)
+    if (interval_ms := parse_duration_ms("--interval", interval)) not in _INTERVAL_MS:
+        raise AdminError("--interval must be from 100ms to 30s")
+    settings = Settings(open_location(place), interval_ms, keep_ms)
     try:
         with closing(Client(parse_address(where), access)) as entry:
             address = member_address(entry, access)
-        with (
-            _storage_errors(place),
-            stop_requests() as should_stop,
-            closing(Survey(Nodes(address, access, say))) as survey,
-        ):
-            Archiver(survey, location, keep_ms, interval_ms).run(should_stop)
+        with _storage_errors(place), stop_requests() as should_stop:
+            record(Nodes(address, access, say), settings, should_stop)
     except ServerError as error:
         if error.code != "NOPERM":
             raise
@@ -86,39 +90,66 @@ def list_(
 ) -> None:
     """Show the times that can be restored. Gaps and sharp drops in the number of keys are marked."""
     from starling.tools.archive.timeline import show_timeline, timeline
-    from starling.tools.lib.archives.catalog import Catalog
-    from starling.tools.lib.storage.locations import open_location
+    from starling.tools.lib.archives.catalog import now_ms
 
-    with _storage_errors(place):
-        catalog = Catalog(open_location(place))
+    with _catalog(place) as catalog:
         if as_json:
-            print_data(json.dumps({"periods": timeline(catalog)}, indent=2))
+            print_data(json.dumps({"periods": timeline(catalog, now_ms())}, indent=2))
         else:
-            show_timeline(catalog)
+            show_timeline(catalog, now_ms())
 
 
 @archive.command("verify")
-def verify(place: LocationText) -> None:
-    """Check every object, and replay each shard. Exits with code 1 if anything is damaged or missing."""
+def verify(
+    place: LocationText,
+    max_age: Annotated[
+        str, typer.Option(metavar="DURATION|off", help="Fail if the newest restore point is older than this.")
+    ] = "90s",
+) -> None:
+    """Check every object, and replay each shard. Exits with code 1 if anything is damaged, missing or old."""
     from starling.tools.archive.timeline import show_timeline
-    from starling.tools.archive.verification import find_faults
-    from starling.tools.lib.archives.catalog import Catalog
-    from starling.tools.lib.storage.locations import open_location
+    from starling.tools.archive.verification import age_fault, find_faults
+    from starling.tools.lib.archives.catalog import now_ms
 
-    with _storage_errors(place), sigterm_as_interrupt():
-        catalog = Catalog(open_location(place))
+    age_ms_max = None if max_age.lower() == "off" else parse_duration_ms("--max-age", max_age)
+    listed_ms = now_ms()
+    with sigterm_as_interrupt(), _catalog(place) as catalog:
         faults = find_faults(catalog)
-        show_timeline(catalog)
+        if age_ms_max is not None and (fault := age_fault(catalog, listed_ms, age_ms_max)):
+            faults.append(fault)
+        show_timeline(catalog, listed_ms)
     if faults:
         raise AdminError(first_few(faults, _FAULTS_SHOWN))
     say("The archive is intact.")
 
 
-def _duration_ms(flag: str, text: str) -> int:
-    found = re.fullmatch(r"(\d{1,9}(?:\.\d{1,9})?)(ms|[smhdw])", text)
-    if found is None:
-        raise AdminError(f"{flag} needs a number and a unit, such as 500ms, 1s, 30m, 12h or 7d")
-    return round(float(found[1]) * _UNIT_MS[found[2]])
+@archive.command("keep")
+def keep_(
+    place: LocationText,
+    duration: Annotated[str, typer.Argument(help="How long restore points are kept, such as 36h or 7d.")],
+    yes: Yes = False,
+) -> None:
+    """Change how long an archive keeps its restore points. It says what that deletes, and asks."""
+    from starling.tools.archive.keeping import set_retention
+
+    keep_ms = _keep_ms("the duration", duration)
+    with _catalog(place) as catalog:
+        set_retention(catalog, keep_ms, yes=yes)
+
+
+def _keep_ms(name: str, text: str) -> int:
+    if (keep_ms := parse_duration_ms(name, text)) < _KEEP_MS_MIN:
+        raise AdminError(f"{name} must be at least 1s")
+    return keep_ms
+
+
+@contextmanager
+def _catalog(place: str) -> Iterator[Catalog]:
+    from starling.tools.lib.archives.catalog import open_catalog
+    from starling.tools.lib.storage.locations import open_location
+
+    with _storage_errors(place):
+        yield open_catalog(open_location(place))
 
 
 @contextmanager

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-from starling.tools.lib.archives import segments
-from starling.tools.lib.archives.catalog import BadObjectError, Catalog, Span, show_time
-from starling.tools.lib.archives.points import choose_shares, stale_slots
+from starling.tools.lib.archives import names
+from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, Span, show_time
+from starling.tools.lib.archives.objects import hole_in
+from starling.tools.lib.archives.points import choose_shares, is_sharp_drop, stale_slots
 from starling.tools.lib.console.output import say
-from starling.tools.lib.console.units import counted, show_bytes
+from starling.tools.lib.console.units import counted, show_bytes, show_duration
 from starling.tools.lib.nodes.slots import show_slots
 
 
-def timeline(catalog: Catalog) -> list[dict[str, str]]:
+def timeline(catalog: Catalog, now_ms: int) -> list[dict[str, str]]:
     """Returns the periods from the oldest on, with the kinds restorable, gap, damaged and drop."""
     periods: list[dict[str, str]] = []
     before: Span | None = None
-    for span in reversed([*catalog.spans()]):
+    for span in reversed(catalog.spans()):
         stale = stale_slots(choose_shares(span.last.shards))
         kind, detail = ("damaged", span.obstacle) if span.obstacle else ("restorable", "")
         detail = detail or f"the slots {show_slots(stale)} may lack writes" * bool(stale)
         if before is not None and not before.covers(span.first.time_ms):
-            periods.append(_period("gap", before.end_ms, span.first.time_ms, _damage(catalog, before, span)))
-        if before is not None and segments.is_sharp_drop(before.last, span.first):
+            periods.append(_period("gap", before.end_ms, span.first.time_ms, _cause(catalog, before, span)))
+        if before is not None and is_sharp_drop(before.last, span.first):
             text = f"the keys fell from {before.last.keys:,} to {span.first.keys:,}"
             periods.append(_period("drop", before.last.time_ms, span.first.time_ms, text))
         if periods and (periods[-1]["kind"], periods[-1]["detail"]) == (kind, detail):
@@ -28,6 +29,8 @@ def timeline(catalog: Catalog) -> list[dict[str, str]]:
         else:
             periods.append(_period(kind, span.first.time_ms, span.last.time_ms, detail))
         before = span
+    if before is not None and (cause := _open_gap(catalog, before, now_ms)):
+        periods.append(_period("gap", before.end_ms, now_ms, f"it has not ended: {cause}"))
     return periods
 
 
@@ -35,19 +38,32 @@ def _period(kind: str, start_ms: int, end_ms: int, detail: str) -> dict[str, str
     return {"kind": kind, "from": show_time(start_ms), "to": show_time(end_ms), "detail": detail}
 
 
-def _damage(catalog: Catalog, before: Span, after: Span) -> str:
-    for name in map(segments.segment_name, range(before.last.number + 1, after.first.number)):
-        if name in catalog.bad or name not in catalog.sizes:
-            return catalog.bad.get(name, str(BadObjectError(name)))
-    return ""
+def _cause(catalog: Catalog, before: Span, after: Span) -> str:
+    if after.first.time_ms < before.last.time_ms:
+        return "the clocks were set back"
+    hole = hole_in(catalog.extents, before.last.number, after.first.number)
+    return "" if hole is None else catalog.hole(hole)
 
 
-def show_timeline(catalog: Catalog) -> None:
-    periods = timeline(catalog)
+def _open_gap(catalog: Catalog, span: Span, now_ms: int) -> str:
+    """Returns why no point follows the newest span, or "" if one may still come."""
+    newest = catalog.newest() or span.last
+    if newest.is_final:
+        return "the archiver has stopped"
+    if now_ms - newest.time_ms > IDLE_MS + 2 * newest.tolerance_ms:
+        return "the archiver has stored nothing since"
+    return newest.problem
+
+
+def show_timeline(catalog: Catalog, now_ms: int) -> None:
+    periods = timeline(catalog, now_ms)
     for each in periods:
         say(f"{each['from']} to {each['to']}  {each['kind']}" + f": {each['detail']}" * bool(each["detail"]))
     if not any(each["kind"] == "restorable" for each in periods):
         say("No point can be restored.")
-    snapshots = sum(name.startswith(segments.SNAPSHOTS) for name in catalog.sizes)
-    objects = f"{counted(len(catalog.numbers), 'segment')} and {counted(snapshots, 'snapshot')}"
-    say(f"{catalog.location} has {objects}, {show_bytes(sum(catalog.sizes.values()))}.")
+    count = sum(each.last - each.first + 1 for each in catalog.extents)
+    snapshots = sum(name.startswith(names.SNAPSHOTS) for name in catalog.files)
+    size = sum(each.size for each in catalog.listed) + sum(each.size for each in catalog.files.values())
+    objects = f"{counted(count, 'segment')} and {counted(snapshots, 'snapshot')}"
+    keeps = f", and keeps {show_duration(keep_ms)}" if (keep_ms := catalog.objects.keep_ms()) else ""
+    say(f"{catalog.objects.location} has {objects}, {show_bytes(size)}{keeps}.")

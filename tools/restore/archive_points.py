@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, show_time
-from starling.tools.lib.archives.download import download
-from starling.tools.lib.archives.points import choose_shares
+from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, open_catalog, show_time
+from starling.tools.lib.archives.download import download_point
+from starling.tools.lib.archives.objects import hole_in
+from starling.tools.lib.archives.points import Point, choose_shares
 from starling.tools.lib.archives.replay import restore_files
-from starling.tools.lib.archives.segments import Header
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.console.output import say
@@ -28,28 +28,31 @@ def point_files(
     location: Location, time_ms: int | None, *, with_settings: bool
 ) -> Iterator[tuple[list[InputFile], Entries]]:
     """Without a time, it takes the newest point. Raises AdminError, or OSError for the storage."""
-    catalog = Catalog(location) if time_ms is None else _catalog_up_to(location, time_ms)
-    point = catalog.point_at(time_ms)
-    shares = choose_shares(point.shards)
-    say(f"The restore point is {show_time(point.time_ms)}.")
-    if time_ms is None and (newest := next(catalog.spans())).obstacle:
-        say(f"warning: the later points cannot be restored: {newest.obstacle}")
-    for each in shares:
-        if each.shard.is_stale:
-            say(
-                f"warning: the slots {show_slots(each.slots)} may lack writes, because their primary "
-                f"{each.shard.address} had not answered since {show_time(each.shard.read_ms)}"
-            )
-    shared = _shared(catalog, point, with_settings=with_settings)
+    catalog = open_catalog(location) if time_ms is None else _catalog_up_to(location, time_ms)
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        download(catalog, [each.shard for each in shares], point.number, Path(folder.name))
+        point = download_point(catalog, time_ms, Path(folder.name))
+        shares = choose_shares(point.shards)
+        say(f"The restore point is {show_time(point.time_ms)}.")
+        if time_ms is None:
+            _warn_of_later_points(catalog, point)
+        for each in shares:
+            if each.shard.is_stale:
+                say(
+                    f"warning: the slots {show_slots(each.slots)} may lack writes, because their primary "
+                    f"{each.shard.address} had not answered since {show_time(each.shard.read_ms)}"
+                )
+        wants_shared = point.shared and with_settings
+        shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
         yield restore_files(shares, Path(folder.name)), shared
 
 
-def _shared(catalog: Catalog, point: Header, *, with_settings: bool) -> Entries:
-    return shared_state.decode(catalog.fetch_shared(point.shared)) if point.shared and with_settings else {}
+def _warn_of_later_points(catalog: Catalog, point: Point) -> None:
+    last = max(each.last for each in catalog.listed)
+    hole = hole_in(catalog.extents, point.number, last)
+    if obstacle := catalog.spans()[0].obstacle or ("" if hole is None else catalog.hole(hole)):
+        say(f"warning: the later points cannot be restored: {obstacle}")
 
 
 def _catalog_up_to(location: Location, time_ms: int) -> Catalog:
@@ -58,8 +61,8 @@ def _catalog_up_to(location: Location, time_ms: int) -> Catalog:
         raise AdminError(f"{show_time(time_ms)} is in the future")
     has_said = False
     while True:
-        catalog = Catalog(location)
-        last = catalog.last_before(float("inf"))
+        catalog = open_catalog(location)
+        last = catalog.newest()
         if last is None or last.time_ms + last.interval_ms >= time_ms or last.is_final:
             return catalog
         if now_ms() > last.time_ms + IDLE_MS + 2 * last.tolerance_ms:

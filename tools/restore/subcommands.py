@@ -126,7 +126,7 @@ def _inputs(
     sources: list[str], at_ms: int | None, database: int | None, patterns: list[bytes], *, with_settings: bool
 ) -> Iterator[Inputs]:
     """Turns the arguments of a restore into its files."""
-    from starling.tools.lib.archives.catalog import read_identity
+    from starling.tools.lib.archives.objects import read_identity
     from starling.tools.lib.bulk.reading.inputs import Inputs
     from starling.tools.lib.storage.locations import open_location
     from starling.tools.lib.storage.remote import local_path

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import pytest
 
-from starling.tools.lib.archives.catalog import Catalog, show_time
+from starling.tools.lib.archives.catalog import open_catalog, show_time
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.processes import NODE_COMMAND
 from starling.tools.lib.storage.locations import open_location
@@ -37,7 +37,7 @@ class Archiver:
         return self._log.read_text()
 
     def catalog(self):
-        return Catalog(open_location(self.place))
+        return open_catalog(open_location(self.place))
 
     def mark(self, write):
         """Calls `write` until a later point is stored, and returns that point's time."""

@@ -11,7 +11,7 @@ import pytest
 
 from starling.testing import Cluster, Server
 from starling.tools.archive.subcommands import RULES
-from starling.tools.lib.archives import segments
+from starling.tools.lib.archives import names, segments
 from tests.support.waiting import until
 from tests.tools.archive.conftest import WAIT_S
 
@@ -109,19 +109,23 @@ def test_a_restart_needs_no_snapshot_and_an_idle_server_no_segments(source, arch
     def reports():
         return source.client().info("commandstats")["cmdstat_replconf"]["calls"]
 
-    count, goal = len(second.catalog().numbers), reports() + 40
+    count, goal = second.catalog().newest().serial, reports() + 40
     until("more readings", lambda: reports() > goal, WAIT_S)
     second.stop()
     catalog = second.catalog()
-    assert len(catalog.numbers) < count + 8
-    assert sum(name.startswith("snapshots") for name in catalog.sizes) == 1
+    assert catalog.newest().serial < count + 8
+    assert sum(name.startswith("snapshots") for name in catalog.files) == 1
 
 
 def test_retention_and_verify(source, archiver, restore, starling):
     source.client().set("soon", 1, px=1500)
     running = archiver(source.port, "--keep", "2s")
     running.mark(tick(source))
-    until("old segments to be deleted", lambda: tick(source)() and running.catalog().numbers[0] > 5, WAIT_S)
+    until(
+        "old segments to be deleted",
+        lambda: tick(source)() and running.catalog().extents[0].first > 5,
+        WAIT_S,
+    )
     running.stop()
     assert "intact" in starling("archive", "verify", running.place).out
     restore(running.place)
@@ -151,7 +155,7 @@ def test_a_restricted_user_follows_a_rotation_and_archives_the_users(archiver, s
         starling("acl", "setuser", address, "app", "on", ">secret")
         starling("call", address, "CLIENT", "KILL", "USER", "archiver")
         running.mark(partial(client.incr, "tick"))
-        shared = lambda: running.catalog().fetch_shared(running.catalog().point_at(None).shared)  # noqa: E731
+        shared = lambda: running.catalog().objects.shared(running.catalog().point_at(None).shared)  # noqa: E731
         until("the new user", lambda: b'"app"' in shared(), WAIT_S)
         running.stop()
         starling("acl", "deluser", address, "app")
@@ -194,7 +198,7 @@ def test_a_server_that_has_restarted_without_data_keeps_its_archive(source, arch
 def test_the_stored_sample_of_version_1(restore, starling, monkeypatch):
     """It is from three shards. At its last point, the slot of {b} is moving key by key."""
     monkeypatch.setenv("STARLING_REQUIREPASS", "not for the temporary nodes")
-    assert "intact" in starling("archive", "verify", str(SAMPLE)).out
+    assert "intact" in starling("archive", "verify", str(SAMPLE), "--max-age", "off").out
     restore(SAMPLE)
     client = restore.client()
     assert client.mget("a", "c", "{b}1", "{b}2", "{b}3") == [b"2", b"2", b"2", b"2", None]
@@ -202,7 +206,7 @@ def test_the_stored_sample_of_version_1(restore, starling, monkeypatch):
 
 
 @pytest.mark.parametrize("harm", ["deleted", "flipped"])
-@pytest.mark.parametrize("folder", [segments.LOG, segments.SNAPSHOTS])
+@pytest.mark.parametrize("folder", [names.LOG, names.SNAPSHOTS])
 def test_a_damaged_object_is_named(starling, tmp_path, folder, harm):
     place = Path(shutil.copytree(SAMPLE, tmp_path / "copy"))
     path = sorted((place / folder).iterdir())[-2]
@@ -211,9 +215,9 @@ def test_a_damaged_object_is_named(starling, tmp_path, folder, harm):
     path.write_bytes(data) if harm == "flipped" else path.unlink()
     result = starling("archive", "verify", str(place), code=1)
     assert f"{folder}/{path.name} is" in result.err
-    assert ("restorable" in result.out) == (folder == segments.LOG)
+    assert ("restorable" in result.out) == (folder == names.LOG)
 
 
 def test_a_later_version_is_refused(starling, tmp_path):
-    (tmp_path / "archive.json").write_text(json.dumps({"format": segments.FORMAT, "version": 2, "id": "x"}))
-    assert "version 2" in starling("archive", "list", str(tmp_path), code=1).err
+    (tmp_path / "archive.json").write_text(json.dumps({"format": segments.FORMAT, "version": 3, "id": "x"}))
+    assert "version 3" in starling("archive", "list", str(tmp_path), code=1).err

@@ -24,7 +24,7 @@ from starling.tools.bench.harness.servers import (
     server_folder,
     start_replica,
 )
-from starling.tools.lib.archives.catalog import Catalog
+from starling.tools.lib.archives.catalog import open_catalog
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
@@ -62,7 +62,7 @@ def _archiving(server: RunningServer) -> Iterator[tuple[psutil.Process, Path]]:
 
 
 def _point_s(folder: Path) -> float:
-    return Catalog(Folder(folder)).point_at(None).time_ms / 1000
+    return open_catalog(Folder(folder)).point_at(None).time_ms / 1000
 
 
 def _await_point(folder: Path, server: RunningServer | None = None) -> None:
@@ -71,7 +71,7 @@ def _await_point(folder: Path, server: RunningServer | None = None) -> None:
 
     def missing() -> str:
         try:
-            shard = Catalog(Folder(folder)).point_at(None).shards[0]
+            shard = open_catalog(Folder(folder)).point_at(None).shards[0]
         except AdminError as error:
             return str(error)
         return "" if shard.state.offset >= offset else "it lacks writes"

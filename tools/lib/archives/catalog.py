@@ -1,43 +1,42 @@
-"""Reads an archive: its objects, and the times that can be restored."""
+"""Finds the times that an archive can restore, from a listing and a few of its objects."""
 
 from __future__ import annotations
 
-import json
 import time
-from bisect import bisect_right
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from functools import cached_property, lru_cache
-from hashlib import sha256
+from itertools import groupby, pairwise, takewhile
+from operator import attrgetter
 
-from starling.tools.lib.archives import segments
-from starling.tools.lib.archives.points import Snapshot
-from starling.tools.lib.archives.segments import LOG, SHARED, SNAPSHOTS, DamagedError, Header, Piece
+from starling.tools.lib.archives import names
+from starling.tools.lib.archives.objects import (
+    BadObjectError,
+    Extent,
+    Objects,
+    batches,
+    cover,
+    damage_of,
+    read_identity,
+)
+from starling.tools.lib.archives.points import Point, ShardPoint, Snapshot, choose_shares
+from starling.tools.lib.archives.segments import Segments, Summary
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.storage.locations import ARCHIVE_NAME, Location
 
 IDLE_MS = 60_000
-"""An idle cluster gets a segment this often, which shows that the archiver was running."""
-_START_BYTES = 16 << 10
-_SEGMENTS_TRIED = 10
-
-
-class BadObjectError(AdminError):
-    """An object of the archive is missing or damaged."""
-
-    def __init__(self, name: str, reason: str = "") -> None:
-        super().__init__(f"{name} is damaged: {reason}" if reason else f"{name} is missing")
-        self.name = name
+"""An idle cluster gets a point this often, which shows that the archiver was running."""
+_SEARCH_WIDTH = 4
+_READ_AT_ONCE = 256
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
     """Consecutive restore points. The last one stands for the data until `end_ms`."""
 
-    first: Header
-    last: Header
+    first: Point
+    last: Point
     end_ms: int
     obstacle: str
     """Why they cannot be restored, or ""."""
@@ -56,194 +55,224 @@ def show_time(time_ms: int) -> str:
     )
 
 
-def read_identity(location: Location) -> str | None:
-    """Returns the archive's id, or None if the location has no archive."""
-    try:
-        members = json.loads(b"".join(location.read(ARCHIVE_NAME, _START_BYTES)))
-        if (members["format"], members["version"]) != (segments.FORMAT, segments.VERSION):
-            raise AdminError(
-                f"{location} has an archive of version {members['version']!r}, "
-                f"and this release reads version {segments.VERSION}"
-            )
-        return str(members["id"])
-    except (FileNotFoundError, NotADirectoryError):
-        return _identity_in_log(location)
-    except (ValueError, TypeError, KeyError) as error:
-        raise BadObjectError(f"{location}/{ARCHIVE_NAME}", str(error)) from error
-
-
-def _identity_in_log(location: Location) -> str | None:
-    """The description is the oldest object, and so the first that a bucket's lifecycle rule deletes."""
-    with suppress(NotADirectoryError):
-        numbers = [each for each in map(segments.number_of, location.entries(LOG)) if each is not None]
-        for number in sorted(numbers, reverse=True)[:_SEGMENTS_TRIED]:
-            with suppress(DamagedError, FileNotFoundError):
-                return segments.decode_header(b"".join(location.read(segments.segment_name(number)))).archive
-    return None
+def open_catalog(location: Location) -> Catalog:
+    identity = read_identity(location)
+    if identity is None:
+        raise AdminError(f"{location} is no archive: it has no {ARCHIVE_NAME}")
+    return Catalog(Objects(location, identity))
 
 
 class Catalog:
-    """What an archive had when it was listed. `bad` has the known faults, by the object's name."""
+    """What an archive had when it was listed. `bad` has the known damage, by the object's name."""
 
-    def __init__(self, location: Location) -> None:
-        identity = read_identity(location)
-        if identity is None:
-            raise AdminError(f"{location} is no archive: it has no {ARCHIVE_NAME}")
-        self.location, self.identity = location, identity
-        # A segment is stored after the objects that it names, so those are listed later.
-        self.sizes = {
-            f"{folder}/{name}": entry.size
-            for folder in (LOG, SNAPSHOTS, SHARED)
-            for name, entry in location.entries(folder).items()
-        }
-        numbers = (segments.number_of(each[len(LOG) + 1 :]) for each in self.sizes if each.startswith(LOG))
-        self.numbers = sorted(each for each in numbers if each is not None)
+    def __init__(self, objects: Objects) -> None:
+        self.objects = objects
         self.bad: dict[str, str] = {}
-        self.header = lru_cache(4096)(self._header)
+        self._summaries: dict[Extent, Summary] = {}
+        self._list()
 
-    @cached_property
+    def _list(self) -> None:
+        # A segment is stored after the objects that it names, so those are listed later.
+        self.listed = self.objects.extents()
+        self.files = self.objects.entries(names.SNAPSHOTS) | self.objects.entries(names.SHARED)
+        self._choose()
+
+    def _choose(self) -> None:
+        self.extents = cover(self.listed, self.bad)
+        """The usable objects with segments, in order."""
+        self._firsts = [each.first for each in self.extents]
+        ends = [at for at, each in enumerate(self.extents[:-1]) if self._firsts[at + 1] != each.last + 1]
+        self._blocks = [*zip([0, *(at + 1 for at in ends)], [*ends, len(self.extents) - 1], strict=True)]
+        """The positions of the first and the last object between each two holes."""
+        self._runs: list[tuple[Point, Point]] | None = None
+
+    def note(self, *errors: BadObjectError) -> None:
+        """A missing object may have been merged or have expired since the listing."""
+        if any(each.is_missing for each in errors):
+            self._list()
+        listed = {each.name for each in self.listed}.union(self.files)
+        self.bad |= {each.name: str(each) for each in errors if each.name in listed}
+        self._choose()
+
+    def newest(self) -> Point | None:
+        """Returns the last point, which may have a problem."""
+        while self.extents and not self._fetch(self.extents[-1:]):
+            pass
+        return self._summaries[self.extents[-1]].edges[-1] if self.extents else None
+
+    @property
     def floor(self) -> int:
-        """The points before this segment have expired, so it is no fault if their objects are gone."""
-        newest = next(filter(None, map(self.header, reversed(self.numbers))), None)
-        return 0 if newest is None else newest.floor
+        """The points before this serial have expired, so it is no fault if their objects are gone."""
+        return newest.floor if (newest := self.newest()) else 0
 
-    def note(self, error: BadObjectError) -> None:
-        self.bad[error.name] = str(error)
-
-    @contextmanager
-    def noting(self) -> Iterator[None]:
-        try:
-            yield
-        except BadObjectError as error:
-            self.note(error)
-
-    def _header(self, number: int) -> Header | None:
-        """Returns None for a segment that is damaged, or has been deleted since."""
-        name = segments.segment_name(number)
-        try:
-            start = self._read(name, _START_BYTES)
-            if (size := segments.header_size(start)) > len(start):
-                start = self._read(name, size)
-            return self._checked(segments.decode_header(start), number)
-        except (DamagedError, BadObjectError) as error:
-            self.note(error if isinstance(error, BadObjectError) else BadObjectError(name, str(error)))
-            return None
-
-    def _checked(self, header: Header, number: int) -> Header:
-        if (header.archive, header.number) != (self.identity, number):
-            raise DamagedError("it belongs to another archive or position")
-        return header
-
-    def _read(self, name: str, limit: int | None = None) -> bytes:
-        return b"".join(self._chunks(name, limit))
-
-    def _chunks(self, name: str, limit: int | None = None) -> Iterator[bytes]:
-        try:
-            yield from self.location.read(name, limit)
-        except FileNotFoundError:
-            raise BadObjectError(name) from None
-
-    def segment(self, number: int) -> tuple[Header, list[Piece], str]:
-        """Returns the checksum too. Like the methods below, it raises BadObjectError."""
-        data = self._read(name := segments.segment_name(number))
-        try:
-            header, pieces = segments.decode(data)
-            return self._checked(header, number), pieces, segments.checksum_of(data)
-        except DamagedError as error:
-            raise BadObjectError(name, str(error)) from error
-
-    def snapshot_chunks(self, snapshot: Snapshot) -> Iterator[bytes]:
-        digest = sha256()
-        for chunk in self._chunks(snapshot.name):
-            digest.update(chunk)
-            yield chunk
-        if digest.hexdigest() != snapshot.sha256:
-            raise BadObjectError(snapshot.name, "its checksum is wrong")
-
-    def fetch_shared(self, name: str) -> bytes:
-        data = self._read(name)
-        if sha256(data).hexdigest() != segments.shared_checksum(name):
-            raise BadObjectError(name, "its checksum is wrong")
-        return data
-
-    def last_before(self, time_ms: float, numbers: Iterable[int] | None = None) -> Header | None:
-        """Returns the last readable segment up to a time."""
-        numbers = self.numbers if numbers is None else list(numbers)
-
-        def nearest(count: int) -> Header | None:
-            return next(filter(None, (self.header(numbers[at]) for at in reversed(range(count)))), None)
-
-        def time_of(at: int) -> int:
-            return found.time_ms if (found := nearest(at + 1)) else 0
-
-        return nearest(bisect_right(range(len(numbers)), time_ms, key=time_of))
-
-    def spans(self) -> Iterator[Span]:
-        """Yields the newest first. It bisects the segments, to read few headers."""
-        later: Header | None = None
-        for start, end in reversed(self._blocks()):
-            for first, last in self._runs(start, end):
-                if last.number < self.floor:
-                    return
-                if not last.problem:
-                    is_next = later is not None and later.number == last.number + 1
-                    end_ms = max(last.time_ms, later.current_until_ms if later and is_next else 0)
-                    yield Span(first, last, end_ms, self._obstacle(last))
-                later = first
-
-    def _blocks(self) -> list[tuple[int, int]]:
-        """Returns the inclusive ranges of the segments that are not known to be missing or damaged."""
-        blocks: list[tuple[int, int]] = []
-        for number in self.numbers:
-            if not self.bad or segments.segment_name(number) not in self.bad:
-                is_next = bool(blocks) and blocks[-1][1] == number - 1
-                blocks.append((blocks.pop()[0] if is_next else number, number))
-        return blocks
-
-    def _runs(self, start: int, end: int) -> Iterator[tuple[Header, Header]]:
-        while end >= start:
-            if (last := self.header(end)) is None:
-                end -= 1
-                continue
-            first, low = last, start
-            while low < first.number:
-                middle = (low + first.number) // 2
-                if (found := self.header(middle)) is not None and found.run == last.run:
-                    first = found
-                else:
-                    low = middle + 1
-            yield first, last
-            end = first.number - 1
-
-    def _obstacle(self, point: Header) -> str:
-        for snapshot in point.snapshots:
-            if self.sizes.get(snapshot.name) != snapshot.size:
-                self.note(BadObjectError(snapshot.name, "its size is wrong" * (snapshot.name in self.sizes)))
-            if snapshot.name in self.bad:
-                return self.bad[snapshot.name]
-        start = next(
-            (first for first, last in self._blocks() if first <= point.number <= last), point.number + 1
-        )
-        name = segments.segment_name(start - 1)
-        return "" if start <= point.first else self.bad.get(name, str(BadObjectError(name)))
-
-    def point_at(self, time_ms: int | None) -> Header:
-        """Returns the last restore point up to a time, or the newest one. Raises AdminError."""
-        after, refusal = "", "the archive has no restore point yet"
-        for span in self.spans():
-            if time_ms is None and not span.obstacle:
-                return span.last
-            if time_ms is None:
-                refusal = f"no point can be restored: {span.obstacle}"
-            elif span.first.time_ms > time_ms:
-                after = after if span.obstacle else f". The next point is {show_time(span.first.time_ms)}"
-                refusal = f"{show_time(time_ms)} is before the oldest restore point{after}"
-            elif not span.covers(time_ms):
-                where = "in a gap" if after else "after the newest restore point"
-                before = f"The last point before it is {show_time(span.last.time_ms)}"
-                raise AdminError(f"{show_time(time_ms)} is {where}. {before}{after}")
-            elif span.obstacle:
-                raise AdminError(f"{show_time(time_ms)} cannot be restored: {span.obstacle}{after}")
+    def _fetch(self, extents: Iterable[Extent]) -> bool:
+        """Reads summaries. Returns False if that has changed the usable objects."""
+        wanted = [each for each in dict.fromkeys(extents) if each not in self._summaries]
+        errors = []
+        for extent, result in zip(wanted, self.objects.read_all(self.objects.summary, wanted), strict=True):
+            if isinstance(result, BadObjectError):
+                errors.append(result)
             else:
-                return self.last_before(time_ms, range(span.first.number, span.last.number + 1)) or span.first
-        raise AdminError(refusal)
+                self._summaries[extent] = result
+        if errors:
+            self.note(*errors)
+        return not errors
+
+    def runs(self) -> list[tuple[Point, Point]]:
+        """Returns the first and the last point of each run that has not expired, the oldest first."""
+        while self._runs is None:
+            self._note_recorded_damage()
+            self._runs = self._search_runs()
+        return self._runs
+
+    def _note_recorded_damage(self) -> None:
+        if (newest := self.newest()) and newest.damaged:
+            stamps = {each.name: each.stamp for each in self.listed}
+            stamps |= {name: each.stamp for name, each in self.files.items()}
+            found = (name for name, stamp in newest.damaged.items() if stamps.get(name) == stamp)
+            self.note(*(BadObjectError(name, "its checksum is wrong") for name in found))
+
+    def _search_runs(self) -> list[tuple[Point, Point]] | None:
+        """It skips the objects between two of the same run. Returns None if it must be repeated."""
+        floor, extents, known = self.floor, self.extents, self._summaries
+        ranges = self._blocks if extents else []
+        while ranges:
+            if not self._fetch(extents[at] for each in ranges for at in each):
+                return None
+            unclear, ranges = ranges, []
+            for low, high in unclear:
+                if high - low > 1 and known[extents[low]].edges[-1].run != known[extents[high]].edges[0].run:
+                    cuts = [*range(low, high, -(-(high - low) // _SEARCH_WIDTH)), high]
+                    ranges += pairwise(cuts)
+        runs = []
+        for low, high in self._blocks:
+            edges = (edge for each in extents[low : high + 1] if each in known for edge in known[each].edges)
+            groups = ([*group] for _, group in groupby(edges, attrgetter("run")))
+            runs += [(each[0], each[-1]) for each in groups if each[-1].serial >= floor]
+        return runs
+
+    def spans(self) -> list[Span]:
+        """Returns the newest first."""
+        spans, later = [], None
+        for first, last in reversed(self.runs()):
+            if not last.problem:
+                until_ms = later.current_until_ms if later and later.serial == last.serial + 1 else 0
+                spans.append(Span(first, last, max(last.time_ms, until_ms), self._usable(last)[1]))
+            later = first
+        return spans
+
+    def _usable(self, point: Point) -> tuple[list[ShardPoint], str]:
+        """Returns the shards with the snapshots to use, and what keeps the point from being restored."""
+        shards, obstacles = [], {}
+        for each in point.shards:
+            obstacle = self.obstacle(each.snapshot, point.number) if each.snapshot else ""
+            if obstacle and each.earlier and not self.obstacle(each.earlier, point.number):
+                shards.append(replace(each, snapshot=each.earlier, earlier=None))
+            else:
+                shards.append(each)
+                obstacles[each.stream] = obstacle
+        needed = choose_shares(shards) if any(obstacles.values()) else ()
+        return shards, next(filter(None, (obstacles.get(each.shard.stream) for each in needed)), "")
+
+    def snapshot_fault(self, snapshot: Snapshot) -> str:
+        if (entry := self.files.get(snapshot.name)) is None or entry.size != snapshot.size:
+            return str(BadObjectError(snapshot.name, "its size is wrong" * (entry is not None)))
+        return self.bad.get(snapshot.name, "")
+
+    def obstacle(self, snapshot: Snapshot, number: int) -> str:
+        """Says why a snapshot and its stream do not lead up to a segment, or returns ""."""
+        at = bisect_right(self._firsts, number) - 1
+        start = next((self._firsts[low] for low, high in self._blocks if low <= at <= high), number + 1)
+        return self.snapshot_fault(snapshot) or (self.hole(start - 1) if start > snapshot.first else "")
+
+    def hole(self, number: int) -> str:
+        """Says why no usable object has a segment."""
+        damaged = (name for name in self.bad if name.startswith((names.LOG, names.MERGED)))
+        for name in damaged:
+            if (numbers := names.numbers_of(name)) and numbers[0] <= number <= numbers[1]:
+                return self.bad[name]
+        return str(BadObjectError(names.segments_name(number, number)))
+
+    def read(self, first: int, last: int) -> Iterator[tuple[Extent, Segments]]:
+        """Yields the objects with a range of segments, which can overlap if some were merged meanwhile.
+        Raises BadObjectError, which it has noted.
+        """
+        previous = ""
+        while first <= last:
+            at = bisect_right(self._firsts, first) - 1
+            if at < 0 or self.extents[at].last < first:
+                raise BadObjectError(names.segments_name(first, first))
+            batch = next(
+                batches(self.extents[at : min(bisect_right(self._firsts, last), at + _READ_AT_ONCE)])
+            )
+            for extent, result in zip(
+                batch, self.objects.read_all(self.objects.segments, batch), strict=True
+            ):
+                if isinstance(result, BadObjectError):
+                    self.note(result)
+                    break
+                if previous and extent.first == first and result.summary.previous not in (previous, ""):
+                    self.note(BadObjectError(extent.name, "it does not follow the segment before it"))
+                    break
+                yield extent, result
+                first, previous = extent.last + 1, result.checksum
+
+    def last_in(self, span: Span, clock: Callable[[Point], int], limit: int) -> Point:
+        """Returns the last point of a span up to a time or an uptime. Raises a noted BadObjectError."""
+        if clock(span.last) <= limit:
+            return span.last
+        low, high = (
+            bisect_left(self._firsts, span.first.number + 1),
+            bisect_right(self._firsts, span.last.number),
+        )
+        extents = self.extents
+
+        def start_of(extent: Extent) -> int:
+            if not self._fetch([extent]):
+                raise BadObjectError(extent.name)
+            return clock(self._summaries[extent].edges[0])
+
+        number = extents[bisect_right(extents, limit, low, high, key=start_of) - 1].last
+        ((extent, whole),) = self.read(number, number)
+        with damage_of(extent.name):
+            points = (each for each in whole.points() if each.run == span.last.run)
+            return max(takewhile(lambda each: clock(each) <= limit, points), key=clock, default=span.first)
+
+    def point_at(self, time_ms: int | None) -> Point:
+        """Returns the last restore point up to a time, or the newest one. Raises AdminError."""
+        while True:
+            span, before = self._span_at(time_ms), self.extents
+            try:
+                point = span.last if time_ms is None else self.last_in(span, attrgetter("time_ms"), time_ms)
+                return replace(point, shards=self._usable(point)[0])
+            except BadObjectError:
+                if self.extents == before:
+                    raise
+
+    def _span_at(self, time_ms: int | None) -> Span:
+        spans = self.spans()
+        whole = [each for each in spans if not each.obstacle]
+        if time_ms is None and whole:
+            return whole[0]
+        if time_ms is None or not spans:
+            raise AdminError(
+                f"no point can be restored: {spans[-1].obstacle}"
+                if spans
+                else "the archive has no restore point yet"
+            )
+        found = next((each for each in spans if each.covers(time_ms)), None)
+        if found is not None and not found.obstacle:
+            return found
+        before = max((each.last.time_ms for each in whole if each.last.time_ms <= time_ms), default=None)
+        after = min((each.first.time_ms for each in whole if each.first.time_ms > time_ms), default=None)
+        if found is not None:
+            reason = f"cannot be restored: {found.obstacle}"
+        elif all(each.first.time_ms > time_ms for each in spans):
+            reason = "is before the oldest restore point"
+        elif all(each.first.time_ms <= time_ms for each in spans):
+            reason = "is after the newest restore point"
+        else:
+            reason = "is in a gap"
+        text = f"{show_time(time_ms)} {reason}"
+        text += "" if before is None else f". The last point before it is {show_time(before)}"
+        raise AdminError(text + ("" if after is None else f". The next point is {show_time(after)}"))

@@ -9,6 +9,8 @@ from functools import lru_cache
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
 
+_DROP_KEYS_MIN = 10
+
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
@@ -19,7 +21,7 @@ class Snapshot:
     sha256: str
     offset: int
     first: int
-    time_ms: int
+    uptime_ms: int
 
 
 @dataclass(slots=True)
@@ -32,10 +34,15 @@ class ShardPoint:
     read_ms: int
     """When the state was read."""
     reading: int = 0
-    """A shard with a higher number was read after this one had answered."""
+    """A shard with a higher number was read after this one had answered, even for another point."""
     is_stale: bool = False
-    """The shard has not answered for this point. It has its last state, and all that has arrived since."""
+    """The shard has not answered for this point. It has its last state, and any later writes that fit it."""
     snapshot: Snapshot | None = None
+    earlier: Snapshot | None = None
+    """The snapshot before that, which can stand in for it while its objects last."""
+    flushes: int = 0
+    deletions: int = 0
+    """How many flushes and deleted keys the shard has had since the previous point."""
     stream_id: str = ""
     stream_end: int = 0
     """The replication id and offset up to which the stream is stored."""
@@ -43,6 +50,60 @@ class ShardPoint:
     @property
     def claim(self) -> frozenset[int]:
         return from_ranges(self.state.slots)
+
+
+@dataclass(slots=True)
+class Point:
+    """What the archiver found at one time. Unless it has a `problem`, it is a restore point."""
+
+    serial: int
+    """It ascends with the points, unlike a clock."""
+    number: int
+    """That of its segment."""
+    time_ms: int
+    uptime_ms: int
+    """It advances only while an archiver runs, and by a clock that cannot be set. Retention goes by it."""
+    interval_ms: int
+    current_until_ms: int
+    """When the archiver last saw that the previous restore point still had all writes, or 0."""
+    shards: list[ShardPoint]
+    run: int = 0
+    """The points of a run have ascending times, no gap, and the same objects, stale slots and problem."""
+    needs: int = 0
+    """This and all later points need no segment below that number."""
+    members: list[str] = field(default_factory=list)
+    shared: str = ""
+    """The object with the shared users and settings."""
+    problem: str = ""
+    floor: int = 0
+    """Retention may have deleted what only the points before this serial need."""
+    is_final: bool = False
+    """The archiver has stopped after it."""
+    damaged: dict[str, str] = field(default_factory=dict)
+    """The stamp of each object in which the archiver has found a wrong checksum."""
+
+    @property
+    def snapshots(self) -> list[Snapshot]:
+        return [each.snapshot for each in self.shards if each.snapshot is not None]
+
+    @property
+    def first(self) -> int:
+        """The first segment that a restore of this point reads."""
+        return min((each.first for each in self.snapshots), default=self.number)
+
+    @property
+    def keys(self) -> int:
+        return sum(each.state.keys for each in self.shards if each.state.slots or each.state.importing)
+
+    @property
+    def tolerance_ms(self) -> int:
+        """A longer time without a restore point is a gap."""
+        return 2 * self.interval_ms + 1000
+
+
+def is_sharp_drop(before: Point, after: Point) -> bool:
+    dropped = before.keys - after.keys
+    return not (before.problem or after.problem) and dropped > max(before.keys // 4, _DROP_KEYS_MIN)
 
 
 @dataclass(slots=True)
@@ -93,28 +154,28 @@ def choose_shares(shards: Sequence[ShardPoint]) -> list[Share]:
     unread = [target for source in shares for target in _add_targets(source, shares)]
     if unread:
         # A key that moved between the two readings would be in neither shard.
-        raise NotRestorableError(f"slots are moving to {unread[0].address}, which was read too early", unread)
+        raise NotRestorableError(
+            f"slots are moving to {unread[0].address}, which has not answered since its source", unread
+        )
     return sorted((each for each in shares if each.slots), key=lambda each: 0 not in each.owned)
 
 
 def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:
     """Notes the slots that leave a shard key by key, and returns the targets that were read too early."""
     shard, unread = source.shard, []
-    leaving = dict(shard.state.migrating)
-    if shard.is_stale:  # A move may have begun since it last answered.
-        leaving = {slot: "" for each in shares for slot in each.shard.state.importing} | leaving
-    for slot, target_id in leaving.items():
+    for slot, target_id in shard.state.migrating.items():
         if int(slot) not in source.owned:
             continue
         others = [each for each in shares if each is not source]
         targets = [each for each in others if slot in each.shard.state.importing]
-        targets += [each for each in others if target_id and each.shard.state.node_id == target_id]
-        if not targets and target_id:
+        if not shard.is_stale:  # Since an old reading, the target may have got the slot and passed it on.
+            targets += [each for each in others if each.shard.state.node_id == target_id]
+        if not targets:
             raise NotRestorableError(f"slot {slot} is moving to the node {target_id}, which has not answered")
-        for target in sorted(targets, key=lambda each: (each.shard.is_stale, -each.shard.read_ms))[:1]:
-            target.arriving[int(slot)] = shard
-            if target.shard.reading <= shard.reading and not (shard.is_stale or target.shard.is_stale):
-                unread.append(target.shard)
+        target = max(targets, key=lambda each: (each.shard.state.node_id == target_id, each.shard.reading))
+        target.arriving[int(slot)] = shard
+        if target.shard.reading <= shard.reading:
+            unread.append(target.shard)
     return unread
 
 

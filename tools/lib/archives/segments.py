@@ -1,33 +1,35 @@
-"""The names and encodings of an archive's objects, which docs/reference/formats.md describes."""
+"""The encoding of the objects that hold points and streams, which docs/reference/formats.md describes.
+
+A new segment and a merged object have the same form, so merging only joins their parts.
+"""
 
 from __future__ import annotations
 
+import io
 import json
-import re
-from dataclasses import asdict, dataclass, field, fields
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from hashlib import sha256
 from struct import Struct
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import zstandard
 
-from starling.protocol.archiving import NodeState
-from starling.tools.lib.archives.points import ShardPoint, Snapshot
-
-_T = TypeVar("_T")
+from starling.tools.lib.archives import version_1
+from starling.tools.lib.archives.points import Point
+from starling.tools.lib.archives.records import from_record, to_record
 
 FORMAT = "starling-archive"
-VERSION = 1
-"""Raise it only for a change that older readers would misread. They ignore unknown fields."""
-LOG, SNAPSHOTS, SHARED = "log", "snapshots", "shared"
+VERSION = 2
+"""Raise it only for a change that older readers would misread. They ignore unknown members."""
 
-PREFIX = Struct("<8sI")
-"""The magic string, and the size of the compressed header."""
-_MAGIC = b"STARLOG1"
+_MAGIC = b"STARLOG2"
+_PREFIXES = {_MAGIC: Struct("<8sIII"), version_1.MAGIC: Struct("<8sI")}
+"""The magic string, and the sizes of the parts before the body."""
 _CHECKSUM_BYTES = 32
-_EXPANDED_BYTES_MAX = 1 << 32
-_DROP_KEYS_MIN = 10
-_NUMBERED = re.compile(r"(\d{12})(-\w+\.(?:rdb|json))?")
+_LINE_BYTES_MAX = 256 << 20
+_CHUNK_BYTES = 1 << 20
 
 
 class DamagedError(Exception):
@@ -42,139 +44,191 @@ class Piece(NamedTuple):
     data: bytes
 
 
-@dataclass(slots=True)
-class Header:
-    """A segment's description. Unless it has a `problem`, it is a restore point."""
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """The start of an object with the segments from `first` to `last`."""
 
     archive: str
-    number: int
+    first: int
+    last: int
     previous: str
-    """The checksum of the segment before it, or "" if that is unknown."""
-    time_ms: int
-    interval_ms: int
-    current_until_ms: int
-    """When the archiver last saw that the previous restore point still had all writes, or 0."""
-    shards: list[ShardPoint]
-    run: int = 0
-    """The segments of a run have no gap between them, and the same objects, stale slots and problem."""
-    needs: int = 0
-    """This and all later points need no segment below that number."""
-    members: list[str] = field(default_factory=list)
-    shared: str = ""
-    """The object with the shared users and settings."""
-    problem: str = ""
-    floor: int = 0
-    """Retention may have deleted what only the points before this segment need."""
-    is_final: bool = False
-    """The archiver has stopped after it."""
-    pieces: list[tuple[str, int, int]] = field(default_factory=list)
-    """The stream, offset and size of each piece."""
-
-    @property
-    def snapshots(self) -> list[Snapshot]:
-        return [each.snapshot for each in self.shards if each.snapshot is not None]
-
-    @property
-    def first(self) -> int:
-        """The first segment that a restore of this point reads."""
-        return min((each.first for each in self.snapshots), default=self.number)
-
-    @property
-    def keys(self) -> int:
-        return sum(each.state.keys for each in self.shards if each.state.slots or each.state.importing)
-
-    @property
-    def tolerance_ms(self) -> int:
-        """A longer time without a restore point is a gap."""
-        return 2 * self.interval_ms + 1000
+    """The checksum of the segment before `first`, or "" if that is unknown."""
+    end: str
+    """In a merged object, the checksum of the segment `last`."""
+    edges: list[Point]
+    """The first and the last point of each run."""
 
 
-def is_sharp_drop(before: Header, after: Header) -> bool:
-    return not (before.problem or after.problem) and before.keys - after.keys > max(
-        before.keys // 4, _DROP_KEYS_MIN
-    )
+@dataclass(frozen=True, slots=True)
+class Segments:
+    """A whole object. Its parts stay compressed, and its methods raise DamagedError."""
+
+    summary: Summary
+    checksum: str
+    """That of its last segment."""
+    point_lines: bytes
+    piece_lines: bytes
+    body: bytes
+
+    def lines(self) -> Iterator[bytes]:
+        """Yields each point as a line of JSON. An object omits them if all are in its summary."""
+        if self.point_lines:
+            return _lines(self.point_lines)
+        return (_line(to_record(each)) for each in self.summary.edges)
+
+    def points(self) -> Iterator[Point]:
+        with _as_damage():
+            yield from map(from_record, map(json.loads, self.lines()))
+
+    def pieces(self, serial: int) -> Iterator[Piece]:
+        """Yields what had arrived by a point, in parts of a bounded size."""
+        body = _reader(self.body)
+        with _as_damage():
+            for arrived, pieces in map(json.loads, _lines(self.piece_lines)):
+                if arrived > serial:
+                    return
+                for stream, offset, size in pieces:
+                    for start in range(0, size, _CHUNK_BYTES):
+                        wanted = min(size - start, _CHUNK_BYTES)
+                        if len(data := body.read(wanted)) < wanted:
+                            raise DamagedError("its pieces have the wrong size")
+                        yield Piece(stream, offset + start, data)
 
 
-def segment_name(number: int) -> str:
-    return f"{LOG}/{number:012}"
+class Builder:
+    """Collects the points of a new segment, or the objects that are merged."""
+
+    def __init__(self) -> None:
+        self.count = self.size = 0
+        self._edges: list[Point] = []
+        self._points, self._pieces = _Compressed(), _Compressed()
+        self._body: list[bytes] = []
+
+    def add_point(self, point: Point, pieces: list[Piece]) -> None:
+        index = [(each.stream, each.offset, len(each.data)) for each in pieces]
+        body = _compress(b"".join(each.data for each in pieces)) if pieces else b""
+        self._add([point], [_line(to_record(point))], [_line([point.serial, index])] * bool(pieces), body)
+
+    def add_object(self, source: Segments) -> None:
+        self._add(source.summary.edges, source.lines(), _lines(source.piece_lines), source.body)
+
+    def _add(self, edges: list[Point], points: Iterable[bytes], pieces: Iterable[bytes], body: bytes) -> None:
+        for edge in edges:
+            if [each.run for each in self._edges[-2:]] == [edge.run] * 2:
+                self._edges.pop()
+            self._edges.append(edge)
+        self.count += self._points.write(points)
+        self._pieces.write(pieces)
+        self._body.append(body)
+        self.size += len(body)
+
+    def finish(self, archive: str, previous: str, end: str = "") -> bytes:
+        summary = {
+            "archive": archive,
+            "first": self._edges[0].number,
+            "last": self._edges[-1].number,
+            "previous": previous,
+            "end": end,
+            "edges": [*map(to_record, self._edges)],
+        }
+        points = self._points.finish() if self.count > len(self._edges) else b""
+        parts = [_compress(_line(summary)), points, self._pieces.finish()]
+        parts = [_PREFIXES[_MAGIC].pack(_MAGIC, *map(len, parts)), *parts, *self._body]
+        digest = sha256()
+        for part in parts:
+            digest.update(part)
+        return b"".join((*parts, digest.digest()))
 
 
-def snapshot_name(first: int, token: str) -> str:
-    return f"{SNAPSHOTS}/{first:012}-{token}.rdb"
+class _Compressed:
+    def __init__(self) -> None:
+        self._compressor = zstandard.ZstdCompressor(level=1).compressobj()
+        self._parts: list[bytes] = []
+
+    def write(self, lines: Iterable[bytes]) -> int:
+        parts = [*map(self._compressor.compress, lines)]
+        self._parts += filter(None, parts)
+        return len(parts)
+
+    def finish(self) -> bytes:
+        return b"".join((*self._parts, self._compressor.flush()))
 
 
-def shared_name(first: int, data: bytes) -> str:
-    return f"{SHARED}/{first:012}-{sha256(data).hexdigest()}.json"
+def checksum_of(data: bytes) -> str:
+    return data[-_CHECKSUM_BYTES:].hex()
 
 
-def shared_checksum(name: str) -> str:
-    return name.partition("-")[2].removesuffix(".json")
+def summary_size(start: bytes) -> int:
+    """Returns how much of an object decode_summary() needs."""
+    return _bounds(start)[1]
 
 
-def number_of(name: str, *, partial: bool = False) -> int | None:
-    """Takes a name without its folder. Returns None for other files, and for unfinished ones unless asked."""
-    found = (_NUMBERED.match if partial and name.endswith(".partial") else _NUMBERED.fullmatch)(name)
-    return int(found[1]) if found else None
+def decode_summary(start: bytes) -> Summary:
+    return _summary(start, _header(start))
 
 
-def encode(header: Header, pieces: list[Piece]) -> bytes:
-    header.pieces = [(each.stream, each.offset, len(each.data)) for each in pieces]
-    compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
-    text = compress(json.dumps(asdict(header), separators=(",", ":")).encode())
-    data = b"".join((PREFIX.pack(_MAGIC, len(text)), text, compress(b"".join(each.data for each in pieces))))
-    return data + sha256(data).digest()
-
-
-def checksum_of(segment: bytes) -> str:
-    return segment[-_CHECKSUM_BYTES:].hex()
-
-
-def header_size(start: bytes) -> int:
-    """Returns how much of a segment decode_header() needs."""
-    if len(start) < PREFIX.size or not start.startswith(_MAGIC):
-        raise DamagedError("it is no segment")
-    return PREFIX.size + int(PREFIX.unpack_from(start)[1])
-
-
-def decode_header(start: bytes) -> Header:
-    try:
-        members = json.loads(_expanded(start[PREFIX.size : header_size(start)]))
-        for each in members["shards"]:
-            each["state"] = _built(NodeState, each["state"])
-            each["snapshot"] = each["snapshot"] and _built(Snapshot, each["snapshot"])
-        header = _built(
-            Header, members | {"shards": [_built(ShardPoint, each) for each in members["shards"]]}
-        )
-    except (ValueError, TypeError, KeyError) as error:
-        raise DamagedError(f"its header is invalid: {error}") from error
-    for name in (*(each.name for each in header.snapshots), *filter(None, [header.shared])):
-        folder, _, rest = name.partition("/")
-        if folder not in (SNAPSHOTS, SHARED) or number_of(rest) is None:
-            raise DamagedError(f"it names the object {name!r}")
-    return header
-
-
-def decode(segment: bytes) -> tuple[Header, list[Piece]]:
-    if sha256(memoryview(segment)[:-_CHECKSUM_BYTES]).hexdigest() != checksum_of(segment):
+def decode(data: bytes) -> Segments:
+    if sha256(memoryview(data)[:-_CHECKSUM_BYTES]).hexdigest() != checksum_of(data):
         raise DamagedError("its checksum is wrong")
-    header, pieces, at = decode_header(segment), [], 0
-    body = _expanded(segment[header_size(segment) : -_CHECKSUM_BYTES])
-    for stream, offset, size in header.pieces:
-        pieces.append(Piece(stream, offset, body[at : at + size]))
-        at += size
-    if at != len(body):
-        raise DamagedError("its pieces have the wrong size")
-    return header, pieces
+    bounds, header = _bounds(data), _header(data)
+    summary, body = _summary(data, header), data[bounds[-1] : -_CHECKSUM_BYTES]
+    if data.startswith(_MAGIC):
+        points, pieces = data[bounds[1] : bounds[2]], data[bounds[2] : bounds[3]]
+    else:
+        points, pieces = b"", _compress(_line([summary.first, header.get("pieces", [])]))
+    return Segments(summary, summary.end or checksum_of(data), points, pieces, body)
 
 
-def _expanded(frame: bytes) -> bytes:
+def _bounds(start: bytes) -> list[int]:
+    """Returns where each part begins."""
+    prefix = _PREFIXES.get(start[: len(_MAGIC)])
+    if prefix is None or len(start) < prefix.size:
+        raise DamagedError("it is no segment")
+    bounds = [prefix.size]
+    for size in prefix.unpack_from(start)[1:]:
+        bounds.append(bounds[-1] + size)
+    return bounds
+
+
+def _header(start: bytes) -> Any:
+    begin, end, *_ = _bounds(start)
+    with _as_damage():
+        return json.loads(_reader(start[begin:end]).readline(_LINE_BYTES_MAX))
+
+
+def _summary(start: bytes, header: Any) -> Summary:
+    with _as_damage():
+        if start.startswith(_MAGIC):
+            edges = [*map(from_record, header["edges"])]
+            first, last, end = edges[0].number, edges[-1].number, header["end"]
+        else:
+            edges, first, last, end = [version_1.point_of(header)], header["number"], header["number"], ""
+        return Summary(header["archive"], first, last, header["previous"], end, edges)
+
+
+def _line(value: object) -> bytes:
+    return json.dumps(value, separators=(",", ":")).encode() + b"\n"
+
+
+def _lines(frames: bytes) -> Iterator[bytes]:
+    reader = _reader(frames)
+    with _as_damage():
+        while line := reader.readline(_LINE_BYTES_MAX):
+            yield line
+
+
+def _compress(data: bytes) -> bytes:
+    return zstandard.ZstdCompressor(level=1, write_checksum=True).compress(data)
+
+
+def _reader(frames: bytes) -> io.BufferedReader:
+    stream: Any = zstandard.ZstdDecompressor().stream_reader(frames, read_across_frames=True)
+    return io.BufferedReader(stream)
+
+
+@contextmanager
+def _as_damage() -> Iterator[None]:
     try:
-        if not 0 <= zstandard.frame_content_size(frame) <= _EXPANDED_BYTES_MAX:
-            raise DamagedError("it claims an impossible size")
-        return zstandard.ZstdDecompressor().decompress(frame)
-    except zstandard.ZstdError as error:
-        raise DamagedError(str(error)) from error
-
-
-def _built(kind: type[_T], members: dict[str, Any]) -> _T:
-    return kind(**{each.name: members[each.name] for each in fields(kind) if each.name in members})  # type: ignore[arg-type]
+        yield
+    except (zstandard.ZstdError, ValueError, TypeError, LookupError, AttributeError) as error:
+        raise DamagedError(f"its contents are invalid: {error}") from error

@@ -29,6 +29,12 @@ def show_bytes(size: float) -> str:
     return f"{size:.1f} TB"
 
 
+def show_duration(duration_ms: int) -> str:
+    """Formats a duration as a flag takes it, in the largest unit that divides it."""
+    units = (("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1))
+    return next(f"{duration_ms // size}{unit}" for unit, size in units if duration_ms % size == 0)
+
+
 def parse_bytes(text: str) -> int:
     """Parses a size with the units of redis.conf, such as "10mb". Raises AdminError."""
     match = re.fullmatch(r"([0-9]{1,18})([a-z]*)", text.lower())

@@ -101,8 +101,11 @@ def test_a_stale_shard_keeps_the_slots_that_no_successor_has():
     assert ranges(stale_slots(shares)) == [(10, 16383)]
 
 
-def test_a_move_that_began_after_the_source_was_last_read_includes_the_target():
-    source, target = shard("a", [(0, 16383)], is_stale=True), shard("b")
+def test_a_stale_source_needs_a_target_that_is_still_importing():
+    source, target = shard("a", [(0, 16383)], is_stale=True), shard("b", reading=1)
+    source.state.migrating = {"5": "b"}
+    with pytest.raises(NotRestorableError):
+        choose_shares([source, target])
     target.state.importing = {"5": "a"}
     assert choose_shares([source, target])[1].arriving == {5: source}
 

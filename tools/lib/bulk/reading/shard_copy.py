@@ -19,7 +19,6 @@ from starling.tools.lib.storage.folder import BackupFolder
 CATCH_UP_S = 3.0
 """How long a replica may take to reach the offset that its primary had when the backup began."""
 _POLL_S = 0.005
-_FORK_POLL_S = 0.05
 _PING_BYTES = 14
 """The size of the PING that a primary adds to its replication stream even while writes are paused."""
 
@@ -111,18 +110,18 @@ class ShardCopy:
 
     def _start(self, node: SnapshotConnection) -> Position:
         node.prepare(diskless=True)
-        self._wait_for_fork(node)
+        node.await_fork(self._tick)
         return self._request(node, self._primary_position(), CATCH_UP_S)
 
     def _start_paused(self, node: SnapshotConnection, pause: Pause) -> Position:
         # repl-diskless-sync-delay would add seconds to the pause, but it does not apply to a disk-based sync.
         node.prepare(diskless=config(node, "repl-diskless-sync-delay") == "0")
-        self._wait_for_fork(node)
+        node.await_fork(self._tick)
         pause.ready.meet(self._tick)
         lease = self._pause_lease = PauseLease(self._primary, pause.lease_s)
         first = self._primary_position()
         pause.paused.meet(self._tick)
-        if self._has_fork(node):
+        if node.has_fork():
             raise UnstableClusterError("a node began to save just before the pause")
         position = self._request(node, self._primary_position(), 4 * pause.lease_s)
         # A slow fork or a busy host can delay a renewal. The offsets then show whether a write got through.
@@ -140,17 +139,6 @@ class ShardCopy:
         if wanted is not None and (position.id != wanted.id or position.offset < wanted.offset):
             raise UnstableClusterError("a node offered a snapshot from before the backup began")
         return position
-
-    def _wait_for_fork(self, node: Client) -> None:
-        """Waits for the node's running child process, which would delay our snapshot or be shared with it."""
-        while self._has_fork(node):
-            self._tick()
-            time.sleep(_FORK_POLL_S)
-
-    @staticmethod
-    def _has_fork(node: Client) -> bool:
-        fields = info(node, "persistence")
-        return "1" in (fields.get("rdb_bgsave_in_progress"), fields.get("aof_rewrite_in_progress"))
 
     def _store(self, node: SnapshotConnection, folder: BackupFolder) -> None:
         with folder.create(self.file) as file:

@@ -17,6 +17,7 @@ from starling.tools.lib.client.connection import Client, ServerError, Unreachabl
 
 EXPORT_ADVICE = "export an RDB file (BGSAVE, or the service's export) and run `starling restore TARGET FILE`"
 _POLL_S = 0.02
+_FORK_POLL_S = 0.05
 _ACK_PERIOD_S = 0.25
 _SILENCE_S_MAX = 60.0
 """The default of repl-timeout. A node that is preparing a snapshot sends a newline every second."""
@@ -64,6 +65,16 @@ class SnapshotConnection(Client):
             # A server answers ERR to the options that it lacks, and works without them.
             if isinstance(reply, ServerError) and reply.code != "ERR":
                 raise reply
+
+    def has_fork(self) -> bool:
+        fields = info(self, "persistence")
+        return "1" in (fields.get("rdb_bgsave_in_progress"), fields.get("aof_rewrite_in_progress"))
+
+    def await_fork(self, tick: Callable[[], None]) -> None:
+        """Waits for the node's running child process, which would delay our snapshot or be shared with it."""
+        while self.has_fork():
+            tick()
+            time.sleep(_FORK_POLL_S)
 
     def start(self, tick: Callable[[], None]) -> Position:
         """Requests the snapshot, and returns its position as soon as the node has fixed its content."""

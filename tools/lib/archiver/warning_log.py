@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from starling.tools.lib.archives.catalog import now_ms, show_time
-from starling.tools.lib.console.output import say
+from collections.abc import Callable
+
+from starling.tools.lib.archiver.clock import Clock
+from starling.tools.lib.archives.catalog import show_time
 
 
 class WarningLog:
-    def __init__(self) -> None:
+    def __init__(self, say: Callable[[str], None], clock: Clock) -> None:
+        self._say, self._clock = say, clock
         self._current: dict[str, str] = {}
 
     def report(self, topic: str, text: str) -> None:
@@ -16,7 +19,7 @@ class WarningLog:
         if text and text != before:
             self.warn(text)
         elif before and not text:
-            say(f"{show_time(now_ms())} resolved: {before}")
+            self._say(f"{show_time(self._clock.time_ms)} resolved: {before}")
 
     def warn(self, text: str) -> None:
-        say(f"{show_time(now_ms())} warning: {text}")
+        self._say(f"{show_time(self._clock.time_ms)} warning: {text}")

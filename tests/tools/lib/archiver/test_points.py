@@ -1,0 +1,133 @@
+"""The points that a recorder takes while shards stall or die, and while clocks are wrong."""
+
+import pytest
+
+from starling.tools.archive.timeline import timeline
+from starling.tools.lib.archiver.clock import SETTLE_MS
+from starling.tools.lib.archives.points import choose_shares, stale_slots
+from starling.tools.lib.errors import AdminError
+from tests.tools.lib.archiver.fakes import START_MS, World
+
+YEAR_MS = 365 * 86_400_000
+MOVE = b"REPLCONF", b"capa", b'slot-state:{"marks":{"5":["migrating","b"]}}'
+
+
+@pytest.fixture
+def world():
+    world = World(3).start()
+    world.run(10)
+    return world
+
+
+def kinds(world):
+    return [each["kind"] for each in timeline(world.catalog(), world.time_ms)]
+
+
+def test_each_second_has_its_writes(world):
+    world.run(5)
+    for time_ms in range(world.time_ms - 8000, world.time_ms + 1, 1000):
+        assert world.last_write_ms(time_ms + 999) == time_ms
+    assert (kinds(world), world.lag_ms) == (["restorable"], 1000)
+
+
+def test_a_dead_shard_keeps_its_last_writes(world):
+    node = world.nodes[0]
+    node.write(b"SET", b"last", b"1")
+    node.answers = False
+    world.run(3)
+    assert world.restored()["a"] == node.stream
+    assert 5 in stale_slots(choose_shares(world.catalog().point_at(None).shards))
+
+
+def test_a_stale_shard_keeps_the_keys_that_have_left_it_since_its_reading(world):
+    source, target, _ = world.nodes
+    source.write(*MOVE)
+    source.write(b"DEL", b"moved")
+    source.answers = target.answers = False
+    world.run(3)
+    assert b"moved" not in world.restored()["a"]
+
+
+def test_a_move_to_a_stale_target_is_no_restore_point(world):
+    source, target, _ = world.nodes
+    source.state.migrating, target.state.importing = {"5": "b"}, {"5": "a"}
+    world.run(2)
+    before_ms, target.answers = world.time_ms, False
+    world.run(5)
+    assert world.catalog().point_at(None).time_ms == before_ms
+    assert timeline(world.catalog(), world.time_ms)[-1]["detail"].startswith("it has not ended: slots are")
+
+
+@pytest.mark.parametrize("is_forgotten", [True, False])
+def test_the_slots_of_a_dead_shard_go_to_their_new_owner_without_a_new_epoch(world, is_forgotten):
+    heir, _, dead = world.nodes
+    dead.answers, dead.flags = False, frozenset({"master", "fail"})
+    world.run(2)
+    heir.state.slots += dead.state.slots
+    if is_forgotten:
+        world.nodes.remove(dead)
+    world.run(3)
+    assert world.restored().keys() == {"a", "b"}
+
+
+def test_a_shard_that_is_only_slow_keeps_the_slots_of_its_higher_epoch(world):
+    unaware, _, slow = world.nodes
+    slow.answers = False
+    unaware.state.slots += slow.state.slots
+    world.run(3)
+    assert world.restored().keys() == {"a", "b", "c"}
+
+
+def test_flushes_and_deletions_are_recorded_for_each_point(world):
+    world.nodes[1].state.flushes, world.nodes[1].state.deletions = 1, 40
+    counts = []
+    for _ in range(2):
+        world.run(1)
+        counts.append([(each.flushes, each.deletions) for each in world.catalog().newest().shards])
+    assert [sorted(each) for each in counts] == [[(0, 0), (0, 0), (1, 40)], [(0, 0)] * 3]
+
+
+@pytest.mark.parametrize("skew_ms", [-YEAR_MS, -5000, 5000, YEAR_MS])
+@pytest.mark.parametrize("wrong", ["archiver", "node", "all", "archiver at its start"])
+@pytest.mark.parametrize("shards", [1, 3])
+def test_a_clock_that_is_wrong_for_some_seconds_changes_no_time(shards, wrong, skew_ms):
+    world = World(shards).start(keep_ms=60_000)
+    world.run(10)
+    first_ms = world.catalog().spans()[-1].first.time_ms
+    clocks = {"node": world.nodes[:1], "all": [world, *world.nodes]}.get(wrong, [world])
+    for skew in (skew_ms, 0):
+        for each in clocks:
+            each.skew_ms = skew
+        if skew and wrong == "archiver at its start":
+            world.start()
+        world.run(20)
+    catalog = world.catalog()
+    assert catalog.spans()[-1].first.time_ms == first_ms
+    world.assert_right()
+    assert catalog.point_at(None).time_ms == world.time_ms
+    assert ("gap" in kinds(world)) == (wrong == "all" or (wrong, shards) == ("archiver at its start", 1))
+
+
+@pytest.mark.parametrize("skew_ms", [-YEAR_MS, YEAR_MS])
+def test_clocks_that_are_set_for_good_cost_a_gap_and_no_history(skew_ms):
+    world = World().start(keep_ms=120_000)
+    world.run(10)
+    for each in (world, *world.nodes):
+        each.skew_ms = skew_ms
+    world.run(SETTLE_MS / 1000 + 40)
+    assert world.last_write_ms(world.time_ms + skew_ms - 5000) == world.time_ms - 5000
+    assert world.last_write_ms(START_MS + 8000) == START_MS + 8000
+
+
+def test_a_time_outside_the_points_is_refused_with_the_nearest_ones(world):
+    world.time_ms += 60_000
+    world.start().run(5)
+    for time_ms, error in {
+        START_MS: "before the oldest restore point. The next point is",
+        START_MS + 30_000: r"in a gap. The last point before it is \S+10.000Z. The next point is \S+11.000Z",
+        START_MS + 99_000: "after the newest",
+    }.items():
+        with pytest.raises(AdminError, match=error):
+            world.catalog().point_at(time_ms)
+    assert kinds(world) == ["restorable", "gap", "restorable"]
+    assert timeline(world.catalog(), world.time_ms + 120_000)[-1]["kind"] == "gap"

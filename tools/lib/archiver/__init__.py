@@ -1,0 +1,1 @@
+"""The archiver. `Recorder` decides, and reaches nodes, storage and clocks only through `Outside`."""
