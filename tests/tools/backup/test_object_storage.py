@@ -131,7 +131,7 @@ def test_a_backup_leaves_other_data_alone_and_a_failed_one_leaves_nothing(
 
     def fail():
         assert open_location(url).entries("failed").keys() == {"manifest.json.partial", "shard-0.rdb"}
-        raise OSError("broken")
+        raise PermissionError("broken")
 
     before(monkeypatch, s3.Bucket, "create", fail, call=2)
     assert "broken" in starling("backup", source, f"{url}/failed", code=1)
