@@ -21,7 +21,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.storage.interface import Entry, RefusedError
 
 if TYPE_CHECKING:
-    from obstore.store import ClientConfig, RetryConfig
+    from obstore.store import ClientConfig, RetryConfig, S3Config
 
 CONDITIONAL_BYTES = 32 << 20
 """Of two writers of an object up to this size, exactly one succeeds. A larger one needs a unique name."""
@@ -55,10 +55,13 @@ class Bucket:
             "timeout": os.environ.get("AWS_TIMEOUT", _REQUEST_TIMEOUT),
             "allow_http": any(each.startswith("http://") for each in endpoints),
         }
+        # A bucket with Object Lock refuses an upload without a checksum, and some older stores one with it.
+        has_checksums = os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION", "").lower() != "when_required"
+        config: S3Config = {"checksum_algorithm": "SHA256"} if has_checksums else {}
         try:
             if authority := os.environ.get("AWS_CA_BUNDLE"):
                 options["root_certificate"] = Path(authority).read_bytes()
-            store = partial(S3Store, parts[1], prefix=parts[2], client_options=options)
+            store = partial(S3Store, parts[1], prefix=parts[2], config=config, client_options=options)
             self._store = store(retry_config={"max_retries": 0})
             self._part_store = store(retry_config=_PART_RETRIES)
         except (BaseError, ValueError, OSError) as error:
