@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import re
 import secrets
@@ -18,12 +19,15 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.durable import make_folder, sync_folder
 from starling.tools.lib.storage.interface import Entry as Entry
 from starling.tools.lib.storage.interface import Location as Location
+from starling.tools.lib.storage.interface import RefusedError
 from starling.tools.lib.storage.retries import Retrying
 
 ARCHIVE_NAME = "archive.json"
 """The object that marks a location as an archive."""
 CHUNK_BYTES = 1 << 20
 _PARTIAL = ".partial"
+_NO_HARD_LINKS = (errno.EPERM, errno.EACCES, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK)
+_ALMOST_URL = re.compile(r"""[\s"']*([a-z][\w+.-]*:[/\\]|s3[an]?(:|;|//)|arn:aws)""", re.IGNORECASE)
 
 
 class Folder:
@@ -46,7 +50,7 @@ class Folder:
                 shutil.copyfileobj(content, file, CHUNK_BYTES)
                 file.flush()
                 sync_file(file.fileno())
-            os.link(partial, path)  # Unlike a rename, it fails if the name is taken.
+            _publish(partial, path)
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT) and path.exists():
                 raise FileExistsError(path) from error
@@ -76,6 +80,36 @@ class Folder:
         (self.path / name).unlink(missing_ok=True)
 
 
+def _publish(partial: Path, path: Path) -> None:
+    """Gives a file its name. Unlike a plain rename, it raises FileExistsError if the name is taken."""
+    try:
+        os.link(partial, path)
+    except OSError as error:
+        if error.errno not in _NO_HARD_LINKS:
+            raise
+        _rename_under_lock(partial, path)
+
+
+def _rename_under_lock(partial: Path, path: Path) -> None:
+    """Raises BlockingIOError while another writer has the lock, since a frozen one would hold it for good."""
+    descriptor = os.open(path.parent, os.O_RDONLY)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise
+        except OSError as error:
+            raise RefusedError(
+                f"the file system of {path.parent} has neither hard links nor locks, "
+                "so two writers could overwrite each other's files; choose another folder"
+            ) from error
+        if path.exists():
+            raise FileExistsError(errno.EEXIST, "the file exists", str(path))
+        partial.rename(path)
+    finally:
+        os.close(descriptor)
+
+
 def exists(location: Location, name: str) -> bool:
     try:
         next(location.read(name, 1), None)
@@ -85,7 +119,16 @@ def exists(location: Location, name: str) -> bool:
 
 
 def is_url(text: str) -> bool:
-    return re.match(r"[A-Za-z][\w+.-]*://", text) is not None
+    """Raises AdminError for a mistyped URL, which as a path would put the data on the local disk."""
+    if re.match(r"[A-Za-z][\w+.-]*://", text):
+        return True
+    if found := _ALMOST_URL.match(text):
+        # The rest is not shown, because it may have a password.
+        raise AdminError(
+            f"a location that starts with {found[0]!r} looks like a mistyped URL; "
+            "write s3://BUCKET/PREFIX, or put ./ before a folder of that name"
+        )
+    return False
 
 
 def open_location(text: str) -> Location:
