@@ -21,6 +21,7 @@ from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import ReplicaLagError, Writers
 from starling.tools.lib.bulk.indexes.builds import await_builds, describe_builds, running_builds
 from starling.tools.lib.bulk.reading.snapshot import Position
+from starling.tools.lib.bulk.writing import functions
 from starling.tools.lib.client.connection import info, key_count, show
 from starling.tools.lib.client.waiting import await_result, wait_until
 from starling.tools.lib.console.output import say
@@ -56,6 +57,8 @@ class Import:
         self._effect, self._attempt = Effect.NONE, ExitStack()
         self._source_failures = self._target_failures = self._keys = 0
         self._build_s = self._closed_at_s = 0.0
+        self._unshared_libraries: functions.Libraries = {}
+        """Those that the target's shared state may contradict."""
         self._started: Writers | None = None
         """The connections on which this attempt has started the target's import."""
         self._may_be_demoted = False
@@ -227,6 +230,7 @@ class Import:
             self._verify()
             writers.require_same_shards()
             switch.require_closed(writers.clients[0])
+            self._share_libraries()  # It comes last, because an aborted import cannot undo it.
         except BaseException:
             if not switch.may_be_closed or writers.holds_import():
                 switch.reopen()
@@ -251,7 +255,9 @@ class Import:
         self._attempt.close()
 
     def _finish(self) -> None:
-        primary = self._target.primaries()[0]
+        primary, *_ = primaries = self._target.primaries()
+        functions.keep_locally(primaries, self._unshared_libraries)
+        functions.warn_if_shared(primary, [*self._unshared_libraries])
         has_new_login = self._settings.finish(primary.address)
         say("The target accepts writes, and the source only reads. Point the clients at the target.")
         self._switch.finish(primary, has_new_login=has_new_login)
@@ -285,6 +291,11 @@ class Import:
                 self._ask(doubt, "it has not")
             self._effect = Effect.OPENING
             switch.prepare(is_resumed=True)
+
+    def _share_libraries(self) -> None:
+        primary = self._target.primaries()[0]
+        held = functions.installed(primary)
+        self._unshared_libraries = {name: held[name] for name in functions.update_shared(primary, held)}
 
     def _ask(self, doubt: str, assurance: str) -> None:
         if self._options.yes:

@@ -9,6 +9,7 @@ from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
 from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
 from starling.tools.lib.client.connection import Access, Address, Client
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.settings.archiver_login import keeping_archiver
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries, login_warnings, own_user
 from starling.tools.lib.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
@@ -57,8 +58,8 @@ class SettingsCopy:
             if not is_kept:
                 found[kind, name] = theirs
         if self._is_wanted:
-            self.pending = found
-            for warning in login_warnings(found, new.values[USER], " by the source's"):
+            self.pending = keeping_archiver(found, primary, self._report)
+            for warning in login_warnings(self.pending, new.values[USER], " by the source's"):
                 self._report(warning)
         elif found:
             self._report("warning: applications may depend on these; pass --with-settings to copy them")

@@ -21,7 +21,7 @@ from starling.tools.lib.nodes.preflight import with_directive
 app = typer.Typer()
 
 IMPORT_RULES = RESTORE_RULES + " +cluster|import +cluster|importapply +cluster|migration +cluster|myshardid"
-IMPORT_RULES += " +psync +replconf +acl|list"
+IMPORT_RULES += " +cluster|shared +psync +replconf +acl|list"
 
 Origin = Annotated[
     str,

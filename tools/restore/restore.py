@@ -32,6 +32,7 @@ from starling.tools.lib.nodes.preflight import require_commands, require_size
 from starling.tools.lib.nodes.retry import UnstableClusterError, await_target, is_transient
 from starling.tools.lib.nodes.saving import await_save
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
+from starling.tools.lib.settings.archiver_login import keeping_archiver
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
 from starling.tools.lib.settings.state import USER, Entries, parse_values, read_shared
@@ -108,6 +109,7 @@ class Restore:
                 say("The backup also has users or settings; pass --with-settings to restore them.")
             return {}
         entries = self._inputs.shared_entries()
+        entries = await_target(lambda: keeping_archiver(entries, self._target.primaries()[0], say))
         names = [title(*key) + (" (deleted)" if value is None else "") for key, value in entries.items()]
         if names:
             say(f"After the keys, these will be restored: {first_few(names, _NAMES_SHOWN)}.")

@@ -61,12 +61,17 @@ def is_enabled(rules: str | None) -> bool:
     return "on" in (rules or "").split(" ")
 
 
+def allowed_commands(rules: str) -> set[str]:
+    """Returns the commands that any selector of a user allows."""
+    return {name for _, each in _selectors(rules) for name in _allowed(each, only_redis_7_0=False)}
+
+
 @lru_cache(maxsize=4096)
 def is_admin(rules: str | None) -> bool:
     """Whether a user with these rules can log in and run ACL SETUSER."""
     if not (rules and is_enabled(rules) and passwords(rules)):
         return False
-    return any("acl|setuser" in _allowed(each, only_redis_7_0=False) for _, each in _selectors(rules))
+    return "acl|setuser" in allowed_commands(rules)
 
 
 def with_passwords(rules: str, new: Iterable[str]) -> str:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import re
 
-from starling.tools.lib.client.connection import Client, ServerError, as_dict, show
+from starling.tools.lib.client.connection import Client, ServerError, as_dict, info, show
+from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.retry import is_transient
+from starling.tools.lib.settings.state import LIBRARY, read_shared
 
 Libraries = dict[str, bytes]
 """Maps the name of each library to its code."""
+_AGREEMENT_TIMEOUT_S = 30.0
 
 
 def library_name(code: bytes) -> str:
@@ -37,7 +40,8 @@ def missing(primaries: list[Client], libraries: Libraries) -> list[str]:
 
 
 def load(primaries: list[Client], libraries: Libraries, *, replace: bool) -> None:
-    """Loads each library on the primaries that do not have it yet."""
+    """Loads each library on the primaries that do not have it yet, and updates its shared entry if any."""
+    replaced = conflicts(primaries, libraries)
     for primary in primaries:
         for name in missing([primary], libraries):
             try:
@@ -47,3 +51,53 @@ def load(primaries: list[Client], libraries: Libraries, *, replace: bool) -> Non
                     raise
                 where = show(primary.address)
                 raise AdminError(f"{where} refused the function library '{name}': {error.reply}") from error
+    if libraries:
+        unsettled = update_shared(primaries[0], libraries)
+        warn_if_shared(primaries[0], [name for name in replaced if name in unsettled])
+
+
+def update_shared(primary: Client, libraries: Libraries) -> list[str]:
+    """Updates the shared entries that contradict these libraries, which the primaries must have already.
+
+    A primary applies such an entry, even a deletion, when an import ends or it takes over. Returns the
+    libraries whose entries could not be read or changed, for lack of permissions or of an autopilot.
+    """
+    try:
+        outdated = _outdated(primary, libraries)
+    except ServerError as error:
+        if is_transient(error):
+            raise
+        return [*libraries] if error.code == "NOPERM" else []  # Other servers have no shared state.
+    for name in outdated:
+        load_shared = "CLUSTER", "SHARED", "FUNCTION", "LOAD", "REPLACE", libraries[name]
+        try:
+            primary.call(*load_shared, timeout_s=_AGREEMENT_TIMEOUT_S)
+        except ServerError as error:
+            if error.code in ("NOPERM", "NOSHARE"):
+                return outdated
+            if name in _outdated(primary, libraries):  # Otherwise only a member has yet to apply it.
+                raise
+    return []
+
+
+def keep_locally(primaries: list[Client], libraries: Libraries) -> None:
+    """Changes each library twice, which a node takes as newer than the shared entry. That also removes a
+    shared deletion.
+    """
+    for primary in primaries:
+        for code in libraries.values():
+            primary.call_all([("FUNCTION", "LOAD", "REPLACE", each) for each in (code + b"\n", code)])
+
+
+def warn_if_shared(primary: Client, names: list[str]) -> None:
+    if names and "cluster_autopilot_enabled" in info(primary, "cluster"):
+        say(
+            f"warning: the user lacks `+cluster|shared`, so a failover restores any shared version of these "
+            f"function libraries: {', '.join(names)}. `starling function load --replace` updates it"
+        )
+
+
+def _outdated(primary: Client, libraries: Libraries) -> list[str]:
+    shared = read_shared(primary, LIBRARY) if libraries else {}
+    codes = {name: code.decode(errors="surrogateescape") for name, code in libraries.items()}
+    return [name for name, code in codes.items() if shared.get((LIBRARY, name), code) != code]
