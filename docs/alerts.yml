@@ -1,6 +1,7 @@
 # Prometheus alerting rules for nodes that are scraped in a job named "starling".
 # `findings` lists the codes that `starling status` may show meanwhile, with the nodes and the remedy.
 # reference/findings.md explains them.
+# Clusters are told apart by the labels job, namespace, service and cluster, whichever their targets have.
 groups:
   - name: starling
     rules:
@@ -32,13 +33,14 @@ groups:
         for: 15m
         annotations: {findings: not-joined not-ready replica-syncing}
       - alert: MemberFailed  # a majority marked a node as FAIL, and it has not come back
-        expr: max(starling_members{state="fail"}) > 0
+        expr: max by (job, namespace, service, cluster) (starling_members{state="fail"}) > 0
         for: 5m
         annotations: {findings: node-failed older-release}
       - alert: PrimaryWithoutReplica  # its slots would become unavailable if it died
         expr: >
-          redis_connected_slaves == 0 and on (instance) redis_instance_info{role="master"}
-          unless on (instance) starling_autopilot_is_spare == 1
+          redis_connected_slaves == 0
+          and on (job, namespace, service, cluster, instance) redis_instance_info{role="master"}
+          unless on (job, namespace, service, cluster, instance) starling_autopilot_is_spare == 1
         for: 5m
       - alert: OneInSyncCopy  # no replica could take over; delete this rule if the cluster has no replicas
         expr: starling_only_in_sync_copy == 1
@@ -58,17 +60,20 @@ groups:
       - alert: ClientsFindNoPrimary  # connections to standalone-port get MASTERDOWN
         expr: increase(starling_relay_wait_timeouts_total[5m]) > 0
       - alert: AutopilotStuck  # `starling status` gives the reason
-        expr: max by (state) (starling_autopilot_state{state=~"founding|no-coordinator|waiting"}) == 1
+        expr: >
+          max by (job, namespace, service, cluster, state)
+          (starling_autopilot_state{state=~"founding|no-coordinator|waiting"}) == 1
         for: 15m
         annotations: {findings: autopilot-waiting not-joined}
       - alert: AutopilotPaused  # failed nodes are not replaced
-        expr: max(starling_autopilot_state{state="paused"}) == 1
+        expr: max by (job, namespace, service, cluster) (starling_autopilot_state{state="paused"}) == 1
         for: 1h
         annotations: {findings: autopilot-paused}
       - alert: AutopilotStepsFailing  # `starling events` gives the errors
-        expr: sum(increase(starling_autopilot_steps_total{outcome="failed"}[30m])) > 3
+        expr: >
+          sum by (job, namespace, service, cluster) (increase(starling_autopilot_steps_total{outcome="failed"}[30m])) > 3
       - alert: AutopilotWarning  # such as a shard within one zone, or a seed of another cluster
-        expr: max(starling_autopilot_warnings) > 0
+        expr: max by (job, namespace, service, cluster) (starling_autopilot_warnings) > 0
         for: 30m
         annotations: {findings: autopilot-warning}
       - alert: ReplicaLinkDown
@@ -89,9 +94,9 @@ groups:
         # started or rebuilt their indexes, and those that were replicas.
         expr: >
           increase(starling_search_indexing_failures_total[5m]) > 0
-          unless on (instance) redis_uptime_in_seconds < 600
-          unless on (instance) max_over_time(starling_search_indexes_loading[5m]) > 0
-          unless on (instance) count_over_time(redis_master_link_up[5m])
+          unless on (job, namespace, service, cluster, instance) redis_uptime_in_seconds < 600
+          unless on (job, namespace, service, cluster, instance) max_over_time(starling_search_indexes_loading[5m]) > 0
+          unless on (job, namespace, service, cluster, instance) count_over_time(redis_master_link_up[5m])
         annotations: {findings: indexing-failures}
       - alert: ConnectionsRejected
         expr: increase(redis_rejected_connections_total[5m]) > 0
@@ -100,7 +105,13 @@ groups:
           redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
           or (redis_aof_last_bgrewrite_status == 0 and redis_aof_enabled == 1)
       - alert: ArchiveBehind  # the archiver has died, or cannot reach the storage or a shard
-        expr: min(starling_archive_lag_seconds) > max(starling_archive_max_lag_seconds)
+        # Each primary is compared with its own limit, so a healthy cluster never hides another one.
+        expr: >
+          max by (job, namespace, service, cluster) (
+            starling_archive_lag_seconds > starling_archive_max_lag_seconds
+            unless on (job, namespace, service, cluster, instance) redis_master_link_up
+            unless on (job, namespace, service, cluster, instance) starling_autopilot_is_spare == 1
+          )
         for: 1m
         annotations: {findings: archive-behind}
       - alert: NodeSick

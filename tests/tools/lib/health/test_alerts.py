@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import re
 
 import pytest
 import yaml
@@ -49,6 +50,14 @@ def test_each_critical_finding_has_an_alert_and_no_alert_names_an_unknown_code()
 def test_a_long_index_build_and_indexing_failures_have_alerts():
     assert codes_of("IndexBuildSlow") == ["index-building"]
     assert codes_of("IndexingFailures") == ["indexing-failures"]
+
+
+def test_no_alert_aggregates_or_joins_the_series_of_different_clusters():
+    for alert, rule in RULES.items():
+        for labels in re.findall(r"\b(?:min|max|sum|avg|count|on)\b\s*(?:by\s*)?\(([^)]*)", rule["expr"]):
+            assert labels.startswith("job, namespace, service, cluster"), alert
+    # Even clusters with the same labels must not hide each other.
+    assert "starling_archive_lag_seconds > starling_archive_max_lag_seconds" in RULES["ArchiveBehind"]["expr"]
 
 
 def lose_replica(shard, directive="cluster-write-acks"):
