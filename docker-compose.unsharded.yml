@@ -126,13 +126,27 @@ services:
       AWS_SERVER_SIDE_ENCRYPTION:
       AWS_SSE_KMS_KEY_ID:
       AWS_TIMEOUT:
+    # The container outlives the archiver, which refuses a new cluster, so that a restore can run in it.
     entrypoint:
       - sh
-      - -ec
+      - -c
       - |
-        rm -rf /data/tmp # A killed archiver leaves its files.
-        mkdir /data/tmp
-        exec starling archive run redis:7000 "$$ARCHIVE" ${STARLING_ARCHIVE_OPTIONS:-}
+        mkdir -p "$$TMPDIR"
+        trap 'kill $$!; wait $$!; exit 0' TERM INT
+        delay=0
+        while :; do
+          started=$$(date +%s)
+          starling archive run redis:7000 "$$ARCHIVE" ${STARLING_ARCHIVE_OPTIONS:-} &
+          wait $$!
+          touch /tmp/archiver-ended
+          delay=$$(($$(date +%s) - started > 60 ? 1 : delay < 30 ? 2 * delay + 1 : 60))
+          echo "Not archiving. Trying again in $$delay s. A new cluster needs a new STARLING_ARCHIVE."
+          sleep $$delay &
+          wait $$!
+        done
+    healthcheck:
+      test: [CMD-SHELL, 'test -z "$$(find /tmp -maxdepth 1 -name archiver-ended -mmin -2)"']
+      interval: 10s
     depends_on: *nodes
 
 volumes:

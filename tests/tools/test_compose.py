@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
+
+from tests.support.archive_service import assert_outlives_a_failure
 
 ROOT = Path(__file__).parents[2]
 SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
@@ -57,3 +61,21 @@ def test_the_one_address_file_only_adds_the_standalone_port():
     for name, service in services.items():
         assert service["command"] == SERVICES[name]["command"] + " --standalone-port 6380"
         assert all(each.startswith("${STARLING_PUBLISH_IP:-127.0.0.1}:") for each in service.get("ports", ()))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("file", ["docker-compose.yml", "docker-compose.unsharded.yml"])
+def test_the_archive_service_outlives_its_archiver_and_keeps_the_files_of_a_restore(tmp_path, file):
+    def local(text):
+        text = text.replace("${STARLING_ARCHIVE_OPTIONS:-}", "").replace("$$", "$")
+        return text.replace("/data/tmp", "$TMPDIR").replace(" /tmp", f" {tmp_path}")
+
+    service = yaml.safe_load((ROOT / file).read_text())["services"]["archive"]
+    (restoring := tmp_path / "tmp/starling-restore").mkdir(parents=True)
+    check = ["sh", "-c", local(service["healthcheck"]["test"][1])]
+    assert subprocess.call(check) == 0
+    variables = {"ARCHIVE": "/data/archive", "TMPDIR": str(restoring.parent)}
+    started = assert_outlives_a_failure([*map(local, service["entrypoint"])], tmp_path, **variables)
+    assert started.endswith(":7000 /data/archive")
+    assert restoring.exists()
+    assert subprocess.call(check) == 1
