@@ -13,6 +13,7 @@ from tests.containers.chart import IMAGE, TLS, config_of, helm, options_of, pod_
 from tests.containers.engine import run
 from tests.containers.release import CHART
 from tests.stored.samples import unpack
+from tests.support.archive_service import assert_outlives_a_failure
 
 __all__ = ["helm", "render"]
 
@@ -365,11 +366,11 @@ def test_the_archiver_is_one_pod_outside_the_services_with_the_charts_password_a
     assert claim["annotations"]["helm.sh/resource-policy"] == "keep"
     secret = volumes["password"]["secret"]
     assert (secret["secretName"], secret["items"][0]["key"]) == ("own", "k")
-    (tmp_path / "rm").symlink_to("/bin/true")
-    assert run_script(archiver, tmp_path, ARCHIVE="/data/archive", TMPDIR=str(tmp_path)) == (
+    command = pod_of(archiver)["containers"][0]["command"]
+    assert assert_outlives_a_failure(command, tmp_path, ARCHIVE="/data/archive", TMPDIR=str(tmp_path)) == (
         "starling archive run cache-starling.shop.svc.cluster.local:6379 --tls --cacert /tls/ca.crt "
         "--cert /tls/tls.crt --key /tls/tls.key /data/archive --keep 7d --interval 1s "
-        "--password-file /etc/starling/password\n"
+        "--password-file /etc/starling/password"
     )
     assert "recovery-max-lag 60" in config_of(manifests)
     assert "recovery-max-lag" not in str(config_of(render()))
@@ -389,3 +390,16 @@ def test_the_archiver_takes_a_url_and_a_restricted_user(render):
     for bad, error in (({"userSecret": ""}, "together"), ({"keep": "7"}, "keep"), ({"url": "/a"}, "url")):
         with pytest.raises(AssertionError, match=error):
             render(archive=values | bad)
+
+
+def test_a_new_cluster_is_archived_beside_the_old_archive_on_its_volume(render):
+    before, after = (render(archive={"enabled": True, **more}) for more in ({}, {"folder": "archive-2"}))
+    for manifests, place in ((before, "/data/archive"), (after, "/data/archive-2")):
+        assert {"name": "ARCHIVE", "value": place} in pod_of(manifests["Deployment"])["containers"][0]["env"]
+    assert all(before[kind] == after[kind] for kind in ("PersistentVolumeClaim", "StatefulSet"))
+    renamed = render(archive={"enabled": True, "existingClaim": "old"})
+    assert "PersistentVolumeClaim" not in renamed
+    volumes = pod_of(renamed["Deployment"])["volumes"]
+    assert {"name": "data", "persistentVolumeClaim": {"claimName": "old"}} in volumes
+    with pytest.raises(AssertionError, match="folder"):
+        render(archive={"enabled": True, "folder": "../tmp"})

@@ -135,7 +135,11 @@ archive:
   # The volume, if there is no url.
   size: 32Gi
   storageClass: ""
-  # How long restore points are kept, and the time between them.
+  # A claim to use instead of a new volume, such as the one that another release has left.
+  existingClaim: ""
+  # The archive's folder on the volume. An archive belongs to one cluster, so a new cluster needs a new folder.
+  folder: archive
+  # How long restore points are kept, and the time between them. Only `starling archive keep` shortens the former.
   keep: 7d
   interval: 1s
   # A restricted ACL user that you have created, and a Secret with its `password`. If empty, the archiver uses the

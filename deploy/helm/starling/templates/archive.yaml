@@ -39,15 +39,29 @@ spec:
           {{- include "starling.containerFields" . | nindent 10 }}
           command:
             - sh
-            - -ec
+            - -c
+            {{- /* The container outlives the archiver, which refuses a new cluster, so that a restore can run in it. */}}
             - |
-              rm -rf "${TMPDIR:?}"/starling-* # A killed archiver leaves its files.
-              exec starling archive run {{ include "starling.entry" . }} "$ARCHIVE" \
-                --keep {{ $archive.keep | default "7d" }} --interval {{ $archive.interval | default "1s" }}
-                {{- with $archive.user }} --user {{ . }}{{ end }}
-                {{- if $hasPassword }} --password-file /etc/starling/password{{ end }}
+              {{- if not $archive.temporaryVolume }}
+              rm -rf "${TMPDIR:?}"/starling-* # A restore that was killed with this container has left its files.
+              {{- end }}
+              trap 'kill $!; wait $!; exit 0' TERM INT
+              delay=0
+              while :; do
+                started=$(date +%s)
+                starling archive run {{ include "starling.entry" . }} "$ARCHIVE" \
+                  --keep {{ $archive.keep | default "7d" }} --interval {{ $archive.interval | default "1s" }}
+                  {{- with $archive.user }} --user {{ . }}{{ end }}
+                  {{- if $hasPassword }} --password-file /etc/starling/password{{ end }} &
+                wait $!
+                ended=$(date +%s)
+                delay=$((ended - started > 60 ? 1 : delay < 30 ? 2 * delay + 1 : 60))
+                echo "Not archiving. Trying again in $delay s. A new cluster needs a new archive.{{ if $archive.url }}url{{ else }}folder{{ end }}."
+                sleep $delay &
+                wait $!
+              done
           env:
-            - {name: ARCHIVE, value: {{ $archive.url | default "/data/archive" | quote }}}
+            - {name: ARCHIVE, value: {{ $archive.url | default (print "/data/" ($archive.folder | default "archive")) | quote }}}
             - {name: TMPDIR, value: /tmp}
             {{- if and $hasPassword (not $archive.user) }}
             {{- /* This is for `starling restore` in `kubectl exec`. */}}
@@ -72,7 +86,7 @@ spec:
       volumes:
         - {{ merge (dict "name" "tmp") ($archive.temporaryVolume | default (dict "emptyDir" dict)) | toJson }}
         {{- if not $archive.url }}
-        - {name: data, persistentVolumeClaim: {claimName: {{ $name }}}}
+        - {name: data, persistentVolumeClaim: {claimName: {{ $archive.existingClaim | default $name | quote }}}}
         {{- end }}
         {{- if $hasPassword }}
         {{- /* Unlike the environment, a file follows the Secret. 288 is mode 0440. */}}
@@ -85,7 +99,7 @@ spec:
         {{- if .Values.tls.enabled }}
         - {name: tls, secret: {secretName: {{ .Values.tls.existingSecret }}}}
         {{- end }}
-{{- if not $archive.url }}
+{{- if not (or $archive.url $archive.existingClaim) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
