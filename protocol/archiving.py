@@ -18,7 +18,7 @@ STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
 NO_CONTINUE: Final = "NOCONTINUE"
 ALIASES_DIRECTIVE: Final = "archive-replay-aliases"
-REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", ALIASES_DIRECTIVE)
+REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", "reported-redis-version", ALIASES_DIRECTIVE)
 """The directives that affect the replay of a stream. An archive can set no others on a temporary node."""
 
 

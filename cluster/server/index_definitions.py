@@ -39,8 +39,16 @@ def _to_propagate(server: Server) -> list[bytes]:
     return [DEFINE, server.search.definitions().encoded]
 
 
+def adopt_propagated(server: Server, definitions: Definitions) -> None:
+    """Takes those of a snapshot, a primary or the AOF. Their version means nothing outside their cluster."""
+    keeps_stamp = server.is_sharded or server.options.archive_replay
+    server.search.adopt(definitions if keeps_stamp else Definitions(definitions.requests))
+
+
 def drop_after_flush(server: Server) -> None:
     """Clients flush a cluster shard by shard, so the first shard decides for all."""
+    if server.options.archive_replay and server.search.stamp.counter:
+        return  # The stream is a shard's, which has FT._DEFINE if its flush dropped the indexes.
     if not server.is_sharded:
         server.dirty += len(server.search.indexes)
         server.search.clear()

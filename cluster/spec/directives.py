@@ -41,6 +41,7 @@ from starling.cluster.spec.seeds import parse_seeds
 
 STARLING_ONLY = frozenset(
     (
+        "archive-replay",
         "archive-replay-aliases",
         "cluster-balance",
         "cluster-found",
@@ -374,6 +375,9 @@ class Directives:
     rename_command = Lines(2, 2)
     """Rename a command. An empty new name disables it. Replicas and the AOF get the built-in name, except
     while a Redis server is a replica, or if another command has taken that name."""
+    archive_replay = Boolean(default=False, hidden=True, immutable=True)
+    """Internal: this is the temporary node of a restore. It treats the search indexes of a sharded cluster as
+    a shard does, and `DEBUG DIGEST` ignores the encoding and the cached count of HyperLogLogs."""
     archive_replay_aliases = Text(hidden=True, immutable=True)
     """Internal: the names from `rename-command` in the stream that a restore's temporary node replays."""
 

@@ -15,9 +15,11 @@ from starling.cluster.store.key_entry import KeyEntry
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.hyperloglog import is_sketch, read_registers
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
+from starling.cluster.store.values.sparse_registers import CorruptSketch
 from starling.cluster.store.values.types import type_name
 from starling.protocol.doubles import format_shortest
 from starling.protocol.stream_id import ID_MAX, format_id
@@ -30,8 +32,12 @@ _EXPIRY_MARKER = b"!!expire!!"
 _FIELD_EXPIRY_MARKER = b"!!hexpire!!"
 
 
-def dataset_digest(databases: Iterable[Keyspace]) -> bytes:
-    """Returns the hex digest of all databases. As in Redis, it includes expired keys not yet deleted."""
+def dataset_digest(databases: Iterable[Keyspace], *, by_registers: bool = False) -> bytes:
+    """Returns the hex digest of all databases. As in Redis, it includes expired keys not yet deleted.
+
+    With `by_registers`, only the registers of a HyperLogLog count. Its other bytes depend on
+    hll-sparse-max-bytes, and on whether a client has counted it on this node.
+    """
     digest = 0
     for database in databases:
         slots = [slot for slot in database.slots if slot]
@@ -39,7 +45,7 @@ def dataset_digest(databases: Iterable[Keyspace]) -> bytes:
             digest = _mixed(digest, database.index.to_bytes(4, "big"))
         for slot in slots:
             for key, entry in slot.items():
-                digest ^= _hashed(_as_bytes(_with_value(_mixed(0, key), entry)))
+                digest ^= _hashed(_as_bytes(_with_value(_mixed(0, key), entry, by_registers)))
     return _as_bytes(digest).hex().encode()
 
 
@@ -48,11 +54,11 @@ def value_digest(entry: KeyEntry | None) -> bytes:
     return _as_bytes(0 if entry is None else _with_value(0, entry)).hex().encode()
 
 
-def _with_value(digest: int, entry: KeyEntry) -> int:
+def _with_value(digest: int, entry: KeyEntry, by_registers: bool = False) -> int:
     value = entry.value
     digest = _mixed(digest, _TYPE_CODES.get(type_name(value), _MODULE_CODE).to_bytes(4, "big"))
     if isinstance(value, (bytes, bytearray)):
-        digest = _mixed(digest, value)
+        digest = _mixed(digest, _registers(value) if by_registers else value)
     elif isinstance(value, List):
         for element in value:
             digest = _mixed(digest, element)
@@ -73,6 +79,14 @@ def _with_value(digest: int, entry: KeyEntry) -> int:
         for id_, items in value.range(0, ID_MAX):
             digest = _mixed(digest, format_id(id_).replace(b"-", b"."), *items)
     return digest ^ _hashed(_EXPIRY_MARKER) if entry.expire_ms else digest
+
+
+def _registers(value: bytes | bytearray) -> bytes | bytearray:
+    """Returns the registers of a valid HyperLogLog, and any other string as it is."""
+    try:
+        return read_registers(value) if is_sketch(value) else value
+    except CorruptSketch:
+        return value
 
 
 def _mixed(digest: int, *parts: bytes | bytearray) -> int:

@@ -17,6 +17,7 @@ from starling.cluster.commands.search.access import (
 from starling.cluster.commands.search.deletion import delete_documents
 from starling.cluster.commands.search.shards.changes import change_everywhere
 from starling.cluster.server.context import Context
+from starling.cluster.server.index_definitions import adopt_propagated
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply
@@ -247,5 +248,5 @@ def define(ctx: Context, encoded: bytes) -> Reply:
     except ValueError as error:
         raise CommandError(f"ERR {error}") from None
     server.dirty += 1
-    server.search.adopt(definitions if server.is_sharded else Definitions(definitions.requests))
+    adopt_propagated(server, definitions)
     return OK

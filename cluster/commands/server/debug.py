@@ -128,7 +128,7 @@ def _help(_ctx: Context, _args: Sequence[bytes]) -> Reply:
 
 
 def _digest(ctx: Context, _args: Sequence[bytes]) -> Reply:
-    return Status(dataset_digest(ctx.server.databases))
+    return Status(dataset_digest(ctx.server.databases, by_registers=ctx.server.options.archive_replay))
 
 
 def _digest_value(ctx: Context, args: Sequence[bytes]) -> Reply:

@@ -12,6 +12,7 @@ from typing import Protocol, TypeAlias
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
+from starling.cluster.server.index_definitions import adopt_propagated
 from starling.cluster.server.server import Server
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.dump import Loader
@@ -46,8 +47,7 @@ def _restore_indexes(server: Server, log: Log, field: bytes) -> None:
     server.search.clear()
     if field:
         try:
-            saved = Definitions.decode(field)
-            server.search.adopt(saved if server.is_sharded else Definitions(saved.requests))
+            adopt_propagated(server, Definitions.decode(field))
         except CommandError as error:
             log("warning", f"Skipped a search index of the snapshot: {error.reply.decode(errors='replace')}")
         except ValueError as error:

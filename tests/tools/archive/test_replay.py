@@ -2,10 +2,17 @@
 
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+import redis
 
-from starling.testing import Server
+from starling.protocol.archiving import NodeState
+from starling.protocol.resp.primitives import encode_command
+from starling.testing import Cluster, Server
+from starling.tools.lib.archives.temporary_node import replayed
+from starling.tools.lib.errors import AdminError
+from tests.support.oracle import to_argv
 
 pytestmark = pytest.mark.e2e
 
@@ -47,3 +54,54 @@ def test_renamed_and_custom_commands(archiver, restored, tmp_path):
         for key in ("list", "text", "other", "limit", "jobs"):
             assert target.dump(key) == client.dump(key) is not None
         assert target.hgetall("lease") == client.hgetall("lease") != {}
+
+
+def test_hyperloglogs_keep_the_encoding_of_their_source(archiver, restored):
+    with Server(hll_sparse_max_bytes=15000) as source:
+        client, running = source.client(), archiver(source.port)
+        running.mark(tick := partial(client.incr, "tick"))
+        client.pfadd("visitors", *range(3000))
+        running.mark(tick)
+        assert 3000 < restored(running).strlen("visitors") == client.strlen("visitors") < 12000
+
+
+def digest(folder, *commands, **settings):
+    """Replays a stream as `starling archive verify` does."""
+    (aof := folder / "shard" / "aof").mkdir(parents=True)
+    (aof / "node.aof.manifest").write_text("file node.aof.1.incr.aof seq 1 type i\n")
+    (aof / "node.aof.1.incr.aof").write_bytes(b"".join(encode_command(to_argv(each)) for each in commands))
+    state = NodeState(True, "", 0, settings={name.replace("_", "-"): each for name, each in settings.items()})
+    shard = SimpleNamespace(stream="shard", address="a:1", state=state)
+    with replayed(folder, shard, "--enable-debug-command", "yes") as client:
+        return client.execute_command("DEBUG", "DIGEST")
+
+
+def test_the_digest_of_a_hyperloglog_depends_only_on_its_registers(tmp_path):
+    """A snapshot may come from a replica that has counted it, or from before a change of the setting."""
+    adding = ("PFADD", "visitors", *range(100))
+    sparse = digest(tmp_path / "sparse", adding)
+    assert digest(tmp_path / "dense", adding, ("PFCOUNT", "visitors"), hll_sparse_max_bytes="0") == sparse
+    assert digest(tmp_path / "more", (*adding, "one more")) != sparse
+
+
+def test_an_archive_sets_no_other_directive(tmp_path):
+    assert digest(tmp_path / "name", ("SET", "a", 1), requirepass="secret", load_library="missing.py")
+    with pytest.raises(AdminError, match="invalid value of hll-sparse-max-bytes"):
+        digest(tmp_path / "value", hll_sparse_max_bytes="--requirepass secret")
+
+
+@pytest.mark.parametrize(("flushed", "indexes"), [("second", [b"i"]), ("first", [])])
+def test_the_indexes_after_one_shard_was_flushed(archiver, restored, starling, flushed, indexes):
+    """Only a flush of the owner of slot 0 drops a cluster's indexes."""
+    with Cluster(primaries=2, replicas=0, node_timeout_ms=30_000) as cluster:
+        first, second = (redis.Redis("127.0.0.1", each.port) for each in cluster.nodes)
+        client, running = cluster.client(), archiver(cluster.nodes[0].port)
+        first.execute_command("FT.CREATE", "i", "SCHEMA", "t", "TAG")
+        running.mark(tick := partial(client.incr, "tick"))
+        (first if flushed == "first" else second).execute_command("FLUSHALL")
+        source, target = (each.execute_command("CLUSTER", "MYID").decode() for each in (first, second))
+        address = f"127.0.0.1:{cluster.nodes[0].port}"
+        starling("reshard", address, "--from", source, "--to", target, "--slots", "8192", "--yes")
+        running.mark(tick)
+        assert [*second.execute_command("FT._LIST")] == indexes
+        assert [*restored(running).execute_command("FT._LIST")] == indexes

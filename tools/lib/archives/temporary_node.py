@@ -40,7 +40,7 @@ def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.R
     arguments = (
         f"--port 0 --appendonly yes --appenddirname aof --appendfilename node.aof "
         f"--auto-aof-rewrite-percentage 0 --databases {int(shard.state.databases)} --logfile node.log "
-        f"--proto-max-bulk-len {1 << 40} --rdbcompression no --appendfsync everysec"
+        f"--proto-max-bulk-len {1 << 40} --rdbcompression no --appendfsync everysec --archive-replay yes"
     )
     command = [*NODE_COMMAND, *arguments.split(), "--save", "", *_settings(shard), *options, "--unixsocket"]
     short = folder if len(bytes(folder)) < _SOCKET_FOLDER_BYTES_MAX else "/tmp"
