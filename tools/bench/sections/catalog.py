@@ -24,6 +24,7 @@ from starling.tools.bench.sections.failover import run_failover
 from starling.tools.bench.sections.latency import run_latency
 from starling.tools.bench.sections.manual_cluster import run_hangs, run_rebalance
 from starling.tools.bench.sections.memory import run_memory
+from starling.tools.bench.sections.old_archive import run_old_archive
 from starling.tools.bench.sections.outages import run_outages
 from starling.tools.bench.sections.relay import run_relay
 from starling.tools.bench.sections.replay import run_replay
@@ -74,6 +75,7 @@ SECTIONS = {
         "starling reshard with fsync on every write", run_durable_reshard, 300, is_optional=True
     ),
     "archive": Section("The archive", run_archive, 600, is_optional=True),
+    "old-archive": Section("An archive of a week", run_old_archive, 300, is_optional=True),
 }
 PUBLISHED = ("routing", "hangs", "rebalance", "reshard")
 """The optional sections that the page shows in full, and that `--write` therefore runs by default."""

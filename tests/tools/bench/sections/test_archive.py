@@ -9,6 +9,7 @@ import pytest
 from starling.tools.bench.harness.results import Plan
 from starling.tools.bench.harness.servers import STARLING
 from starling.tools.bench.sections.archive import run_archive
+from starling.tools.bench.sections.old_archive import run_old_archive
 from tests.tools.bench.conftest import needs_redis_benchmark
 
 
@@ -18,4 +19,12 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 def test_it_measures_costs_lag_memory_and_restores(plan: Plan) -> None:
     rows = list(run_archive(replace(plan, rounds=1, keys=10_000)))
     assert [row.unit for row in rows] == [*3 * ["/s"], " ms", *2 * [" ms", " MB"]]
+    assert all(row.value(STARLING.name) for row in rows)
+
+
+@pytest.mark.slow
+@pytest.mark.release
+def test_it_measures_an_old_archive(plan: Plan) -> None:
+    rows = list(run_old_archive(plan, seconds=5000))
+    assert [row.unit for row in rows] == [" ms", " MB", " ms", " ms"]
     assert all(row.value(STARLING.name) for row in rows)
