@@ -9,8 +9,12 @@ import redis
 
 from starling.protocol.archiving import NodeState
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.search_definitions import DEFINE, Definitions, Stamp
 from starling.testing import Cluster, Server
+from starling.tools.lib.archives.download import BASE, STREAM
+from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.archives.temporary_node import replayed
+from starling.tools.lib.bulk.reading.inputs import Inputs
 from starling.tools.lib.errors import AdminError
 from tests.support.oracle import to_argv
 
@@ -65,13 +69,19 @@ def test_hyperloglogs_keep_the_encoding_of_their_source(archiver, restored):
         assert 3000 < restored(running).strlen("visitors") == client.strlen("visitors") < 12000
 
 
+def downloaded(folder, stream, *commands, **settings):
+    """Writes a shard's stream as a restore does, without a snapshot, and returns the shard."""
+    (aof := folder / stream / "aof").mkdir(parents=True)
+    (aof / "node.aof.manifest").write_text(f"file {STREAM} seq 1 type i\n")
+    (aof / BASE).touch()
+    (aof / STREAM).write_bytes(b"".join(encode_command(to_argv(each)) for each in commands))
+    state = NodeState(True, "", 0, settings={name.replace("_", "-"): each for name, each in settings.items()})
+    return SimpleNamespace(stream=stream, address="a:1", state=state)
+
+
 def digest(folder, *commands, **settings):
     """Replays a stream as `starling archive verify` does."""
-    (aof := folder / "shard" / "aof").mkdir(parents=True)
-    (aof / "node.aof.manifest").write_text("file node.aof.1.incr.aof seq 1 type i\n")
-    (aof / "node.aof.1.incr.aof").write_bytes(b"".join(encode_command(to_argv(each)) for each in commands))
-    state = NodeState(True, "", 0, settings={name.replace("_", "-"): each for name, each in settings.items()})
-    shard = SimpleNamespace(stream="shard", address="a:1", state=state)
+    shard = downloaded(folder, "shard", *commands, **settings)
     with replayed(folder, shard, "--enable-debug-command", "yes") as client:
         return client.execute_command("DEBUG", "DIGEST")
 
@@ -105,3 +115,14 @@ def test_the_indexes_after_one_shard_was_flushed(archiver, restored, starling, f
         running.mark(tick)
         assert [*second.execute_command("FT._LIST")] == indexes
         assert [*restored(running).execute_command("FT._LIST")] == indexes
+
+
+def test_the_newest_definitions_count_if_the_owner_of_slot_0_has_older_ones(tmp_path):
+    """It may have stopped answering the archiver, or have just got the slot by CLUSTER ADDSLOTS."""
+    shares = []
+    for slot, name in enumerate((b"old", b"new")):
+        requests = [[b"FT.CREATE", name, b"SCHEMA", b"t", b"TAG"]]
+        defining = (DEFINE, Definitions(requests, Stamp(1, slot + 1, (b"id",))).encoded)
+        shard = downloaded(tmp_path, name.decode(), defining)
+        shares.append(SimpleNamespace(shard=shard, slots=frozenset([slot]), arriving={}))
+    assert [each[1] for each in Inputs(restore_files(shares, tmp_path), 0).index_requests()] == [b"new"]

@@ -31,7 +31,7 @@ def restore_files(shares: Sequence[Share], folder: Path) -> list[InputFile]:
         for name in (BASE, STREAM):
             (folder / share.shard.stream / "aof" / name).unlink()
         path = (folder / share.shard.stream / "dump.rdb").rename(folder / f"{share.shard.stream}.rdb")
-        files[share.shard.stream] = InputFile(RdbFile(path), owned=share.slots, has_indexes=not files)
+        files[share.shard.stream] = InputFile(RdbFile(path), owned=share.slots)
     for share in shares:
         files[share.shard.stream].skipped = _left_to_sources(share, files)
     return [*files.values()]

@@ -41,8 +41,6 @@ class InputFile:
     """How many files its backup has."""
     skipped: Container[bytes] = ()
     """The keys to leave out, in any database."""
-    has_indexes: bool = True
-    """Whether its definitions of search indexes count."""
 
     @property
     def slots(self) -> frozenset[int]:
@@ -194,13 +192,13 @@ class Inputs:
         """
         by_source: dict[object, list[tuple[Definitions, InputFile]]] = {}
         for file in () if self.database or self.patterns else self.files:
-            definitions = file.definitions() if file.has_indexes else NO_DEFINITIONS
+            definitions = file.definitions()
             loose = definitions.stamp.origin or file.rdb.path
             source = file.rdb.path.parent if file.entry or file.owned is not None else loose
             by_source.setdefault(source, []).append((definitions, file))
         sources = []
         for found in by_source.values():
-            newest, file = max(found, key=lambda each: (each[1].has_indexes, each[0].version))
+            newest, file = max(found, key=lambda each: each[0].version)
             sources.append(IndexSource(newest, len(found), file.backup_files))
         return sources
 
