@@ -53,7 +53,16 @@ def test_plain_clients_on_the_host_and_in_a_container_outlive_the_primary(projec
     wait_for("a restore point", lambda: "Restore points begin" in project.compose("logs", "archive"))
     project.compose("exec", "archive", "python", "-c", "import obstore")
     project.compose("rm", "--stop", "--force", "archive")
-    verify = ("run", "--rm", "--no-deps", "--entrypoint=starling", "archive", "archive", "verify")
+    verify = (
+        "run",
+        "--rm",
+        "--no-deps",
+        "--entrypoint=starling",
+        "archive",
+        "archive",
+        "verify",
+        "--max-age=off",
+    )
     assert "restorable" in project.compose(*verify, "/data/archive")
 
     # The victim misses a rotation, and returns with the old password in its environment.
