@@ -194,7 +194,7 @@ class FileReader:
             return
         source = self._source
         used = source.position
-        if used and not self.is_done:
+        if used and self._checksum and not self.is_done:
             self._crc = crc64(source.data[:used], self._crc)
         self._base += used
         self._mark -= used
