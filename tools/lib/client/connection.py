@@ -8,10 +8,12 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeAlias
+from itertools import chain
+from typing import Any, TypeAlias, cast
 
 import hiredis
 
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.client.releases import require_supported
 from starling.tools.lib.console.advice import NO_FLAGS, Flags
 from starling.tools.lib.errors import AdminError
@@ -174,7 +176,7 @@ class Client:
     def _exchange(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> list[Any]:
         with self._closed_on_error():
             connection = self._send_pipeline(requests, timeout_s)
-            return [self._reply(connection) for _ in requests]
+            return self._replies(connection, len(requests))
 
     def begin(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> Callable[[], list[Any]]:
         """Sends a pipeline, and returns a function that reads its replies. The caller must call that, or
@@ -185,12 +187,12 @@ class Client:
 
         def read() -> list[Any]:
             with self._closed_on_error():
-                return [self._reply(connection) for _ in requests]
+                return self._replies(connection, len(requests))
 
         return read
 
     def _send_pipeline(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> socket.socket:
-        data = b"".join(_pack(args) for args in requests)
+        data = _pack_all(requests)
         self._drop_if_closed()
         connection = self._connected()
         self._sent_s = time.monotonic()
@@ -325,15 +327,23 @@ class Client:
             raise reply
 
     def _reply(self, connection: socket.socket) -> Any:
-        while (reply := self._reader.gets()) is False:
-            data = connection.recv(65536)
-            if not data:
-                raise ConnectionResetError("the connection was closed")
-            self._reader.feed(data)
-        self._has_replied = True
-        if not isinstance(reply, hiredis.ReplyError):
-            return reply
-        text = str(reply)
+        return self._replies(connection, 1)[0]
+
+    def _replies(self, connection: socket.socket, count: int) -> list[Any]:
+        replies: list[Any] = []
+        gets, error_type = self._reader.gets, hiredis.ReplyError
+        try:
+            for _ in range(count):
+                while (reply := gets()) is False:
+                    if not (data := connection.recv(65536)):
+                        raise ConnectionResetError("the connection was closed")
+                    self._reader.feed(data)
+                replies.append(self._error(str(reply)) if type(reply) is error_type else reply)
+        finally:
+            self._has_replied |= bool(replies)
+        return replies
+
+    def _error(self, text: str) -> ServerError:
         if text.startswith(_LAST_REPLIES):
             self._close_reason = text
         return LoadingError(self, text) if text.startswith("LOADING ") else ServerError(self.address, text)
@@ -394,6 +404,13 @@ def config(client: Client, name: str) -> str | None:
     except ServerError:
         return None  # Some hosted services disable CONFIG.
     return reply[1].decode(errors="replace") if reply else None
+
+
+def _pack_all(requests: Sequence[Sequence[Arg]]) -> bytes:
+    """Arguments that are all bytes need no conversion, which takes most of the time."""
+    if set(map(type, chain.from_iterable(requests))) == {bytes}:
+        return b"".join(map(encode_command, cast("Sequence[Sequence[bytes]]", requests)))
+    return b"".join(map(_pack, requests))
 
 
 def _pack(args: Sequence[Arg]) -> bytes:
