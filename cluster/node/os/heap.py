@@ -38,6 +38,13 @@ if IS_GLIBC:
     _madvise.argtypes = (ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int)
 
 
+def retain_free_memory(size_bytes: int) -> None:
+    """For a process without a Heap that frees and allocates this much again and again."""
+    if IS_GLIBC:
+        _mallopt(_M_TRIM_THRESHOLD, size_bytes)
+        _mallopt(_M_MMAP_THRESHOLD, size_bytes // 4)
+
+
 class Heap:
     """Returns glibc's free heap memory to the system in small steps. Other allocators are left alone."""
 

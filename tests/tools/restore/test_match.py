@@ -39,6 +39,14 @@ def test_only_matching_keys_are_replaced_and_only_on_request(file, starling_node
     assert not any(node.admin.call("FUNCTION", "LIST") for node in starling_nodes.primaries())
 
 
+def test_a_few_keys_take_one_pass_over_the_file(file, server, starling, monkeypatch):
+    target, passes, parts = server(), [], RdbFile.parts
+    target.call("SET", "cart:1", "bad")
+    monkeypatch.setattr(RdbFile, "parts", lambda self: passes.append(self) or parts(self))
+    starling("restore", at(target.port), file, "--yes", "--replace", "--match", "cart:1")
+    assert (target.call("GET", "cart:1"), len(passes)) == (b"old", 1)
+
+
 def test_a_small_target_in_use_takes_the_keys_that_fit(file, server, starling, monkeypatch):
     target = server("--maxmemory", "4mb")
     args = ("restore", at(target.port), file, "--yes", "--match")

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from starling.cluster.node.os.heap import retain_free_memory
 from starling.tools.lib.client.connection import ServerError
 from starling.tools.lib.nodes.preflight import DeniedError
 
@@ -17,6 +18,7 @@ INCOMPLETE = 3
 RESTORE_RULES = (
     "~* +@read +@write +@connection +info +time +cluster|nodes +cluster|shards +config|get +function|list"
 )
+_RETAINED_BYTES = 16 << 20
 
 Server = Annotated[
     str,
@@ -37,7 +39,11 @@ def explain(error: BaseException, acl_rules: str) -> str:
 
 @contextmanager
 def rare_collections() -> Iterator[None]:
-    """Stops the garbage collector from rescanning every batch of keys, which forms no reference cycles."""
+    """Stops the garbage collector from rescanning every batch of keys, which forms no reference cycles.
+
+    Each batch also reuses the memory of the last one, because fresh pages cost more than copying.
+    """
+    retain_free_memory(_RETAINED_BYTES)
     previous = gc.get_threshold()
     gc.set_threshold(100_000)
     try:

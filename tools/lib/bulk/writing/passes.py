@@ -14,13 +14,13 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 from starling.protocol.keyslot import key_slot
-from starling.protocol.rdb.errors import UnsupportedKey, quote_key
+from starling.protocol.rdb.errors import quote_key
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
 from starling.tools.lib.bulk.reading.inputs import Inputs
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.writing import values
-from starling.tools.lib.bulk.writing.large_values import LargeTransfer, LargeValue, needs_pieces
+from starling.tools.lib.bulk.writing.large_values import LARGE_BYTES, LargeTransfer, LargeValue, needs_pieces
 from starling.tools.lib.bulk.writing.router import Request, Sender
 from starling.tools.lib.bulk.writing.survey import Survey
 from starling.tools.lib.bulk.writing.target import Target
@@ -122,12 +122,20 @@ class Passes:
 
     def _compare(self, result: Comparison, batch: _Batch) -> _Exchange:
         reads = [*map(values.read_requests, batch.keys)]
-        slots = [slot for slot, requests in zip(batch.slots, reads, strict=True) for _ in requests]
+        requests = [*chain.from_iterable(reads)]
+        if has_pairs := len(requests) == 2 * len(reads):
+            slots = 2 * batch.slots
+            slots[::2] = slots[1::2] = batch.slots
+        else:
+            slots = [slot for slot, each in zip(batch.slots, reads, strict=True) for _ in each]
 
         def handle(replies: list[Any]) -> None:
+            if has_pairs and values.all_identical(batch.keys, replies):
+                result.equal += len(reads)
+                return
             end, now_ms = 0, self._target.now_ms()
-            for key, requests in zip(batch.keys, reads, strict=True):
-                start, end = end, end + len(requests)
+            for key, each in zip(batch.keys, reads, strict=True):
+                start, end = end, end + len(each)
                 expiry = replies[end - 1]
                 if expiry == (key.expire_ms or -1) and replies[start] == key.record:
                     result.equal += 1  # A shortcut for strings, which most keys are.
@@ -138,7 +146,7 @@ class Passes:
                     if self._inputs.patterns and not is_equal:
                         result.add_growth(key.key, values.growth(key.record, replies[start]), exists=exists)
 
-        return _Exchange(slots, [*chain.from_iterable(reads)], handle)
+        return _Exchange(slots, requests, handle)
 
     def _run(
         self,
@@ -165,26 +173,26 @@ class Passes:
     def _work(self) -> Iterator[_Batch | LargeValue]:
         batch, batch_bytes, now_ms = _Batch(0), 0, self._target.now_ms()
         room = min(_BATCH_BYTES, self._target.reply_limit.size_bytes // 4)
-        for slot, key in self._inputs.selected_keys(self._survey.skipped()):
-            if isinstance(key, UnsupportedKey) or (key.expire_ms and key.expire_ms <= now_ms):
-                continue
+        for slot, key in self._survey.selected_keys():
             if type(key) is not KeyRecord:
-                assert isinstance(key, LargeKey)
-                yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
+                if isinstance(key, LargeKey) and not (key.expire_ms and key.expire_ms <= now_ms):
+                    yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
+                continue
+            if key.expire_ms and key.expire_ms <= now_ms:
                 continue
             record = key.record
-            if self._target.missing_type(record):
-                continue
-            if type(record) is HashRecord and record.expiries:
-                record = key.record = values.without_expired_fields(record, now_ms)
-                if not record.fields:
+            if type(record) is not bytes or (size := len(record)) >= LARGE_BYTES:
+                if self._target.missing_type(record):
                     continue
-            size = len(record) if type(record) is bytes else values.weight(record)
-            if needs_pieces(record, size):
-                yield LargeValue(
-                    key.database, key.key, key.expire_ms, partial(_one_piece, record), self._usage(key)
-                )
-                continue
+                if type(record) is HashRecord and record.expiries:
+                    record = key.record = values.without_expired_fields(record, now_ms)
+                    if not record.fields:
+                        continue
+                size = len(record) if type(record) is bytes else values.weight(record)
+                if needs_pieces(record, size):
+                    pieces = partial(_one_piece, record)
+                    yield LargeValue(key.database, key.key, key.expire_ms, pieces, self._usage(key))
+                    continue
             if key.database != batch.database or batch_bytes + size > room or len(batch.keys) >= BATCH_KEYS:
                 if batch.keys:
                     yield batch

@@ -7,6 +7,7 @@ from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from typing import Any, TypeAlias
 
 from starling.tools.lib.client.connection import Address, Arg, Clients, ServerError, checked
@@ -69,8 +70,19 @@ class Router(Sender):
         A reply may be a ServerError that is not transient. The function raises AdminError if no request
         succeeds for retry.RETRY_S seconds.
         """
+        if len(owners := {*map(self._owners.__getitem__, slots)}) == 1:
+            future = self._pool.submit(self._exchange, owners.pop(), database, requests)
+            return partial(self._finish_one, database, slots, requests, future)
         sent = self._send(database, slots, requests, range(len(requests)), {})
         return lambda: self._finish(database, slots, requests, sent)
+
+    def _finish_one(
+        self, database: int, slots: list[int], requests: Sequence[Request], future: Future[list[Any]]
+    ) -> list[Any]:
+        """The replies of a single node are already in order."""
+        if not _has_errors(replies := future.result()):
+            return replies
+        return self._finish(database, slots, requests, [([*range(len(requests))], future)])
 
     def require_writable(self, slot_keys: Mapping[int, bytes]) -> None:
         """Sends each owner an invalid SET, which gets as far as its syntax error only where a write would."""
@@ -101,7 +113,7 @@ class Router(Sender):
             sent.append((group, self._pool.submit(self._exchange, address, database, pipeline)))
         return sent
 
-    def _exchange(self, address: Address | None, database: int, requests: list[Request]) -> list[Any]:
+    def _exchange(self, address: Address | None, database: int, requests: Sequence[Request]) -> list[Any]:
         if address is None:
             return [retry.UnstableClusterError("no primary serves some of the slots")] * len(requests)
         client = self._clients[address]

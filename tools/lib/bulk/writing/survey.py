@@ -9,7 +9,7 @@ from starling.protocol.rdb.errors import CorruptPayload, UnsupportedKey
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
 from starling.tools.lib.bulk.indexes.definitions import Requests
-from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs, Key
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.reading.rdb_file import UnreadableFileError
 from starling.tools.lib.bulk.writing import values
@@ -29,6 +29,8 @@ _KEY_BYTES = 24
 """No server stores a key with less overhead."""
 _INTEGER_BYTES = 20
 """A string of up to this length may be stored as an integer."""
+_KEPT_BYTES_MAX = 16 << 20
+_KEPT_KEY_BYTES = 256
 
 
 class Survey:
@@ -59,6 +61,9 @@ class Survey:
         self._target = target
         self._duplicates = Duplicates() if inputs.may_overlap else None
         self._number = 0
+        self._kept: list[tuple[int, Key]] | None = [] if inputs.patterns else None
+        """The keys that match, unless they are too many. They spare the later passes the files."""
+        self._kept_bytes = 0
 
     def close(self) -> None:
         if self._duplicates is not None:
@@ -67,6 +72,12 @@ class Survey:
     def skipped(self) -> Iterator[int]:
         """Yields the numbers of the keys that a later file supersedes, for Inputs.selected_keys()."""
         return iter(()) if self._duplicates is None else self._duplicates.superseded()
+
+    def selected_keys(self) -> Iterator[tuple[int, Key]]:
+        """Yields the keys to restore with their slots. Some may be expired or unsupported."""
+        if self._kept is None or self.superseded:
+            return self._inputs.selected_keys(self.skipped())
+        return iter(self._kept)
 
     def run(self, stage: Stage) -> None:
         """Raises AdminError if a file is damaged."""
@@ -88,37 +99,49 @@ class Survey:
     def _read(self, file: InputFile, stage: Stage) -> None:
         patterns, selected, now_ms = self._inputs.patterns, self._inputs.database, self._target.now_ms()
         limit = min(LARGE_BYTES, self._target.reply_limit.size_bytes)
+        matches, slot_bytes, commands = self._inputs.matches, self.slot_bytes, self.commands
         for slot, key in self._inputs.keys(file, self._add_library):
-            self._number += 1
-            stage.keys += 1
+            stage.keys = self._number = self._number + 1
+            name = key.key
             if selected is not None and key.database != selected:
                 continue
-            if patterns and not self._inputs.matches(key.key):
+            if patterns and not matches(name):
                 continue
-            if isinstance(key, UnsupportedKey):
-                self.unsupported.add(key.database, key.key, key.type_name)
-                continue
-            if type(key) is KeyRecord and (name := self._target.missing_type(key.record)):
-                self.unsupported.add(key.database, key.key, f"{name}, which the target lacks")
+            string_bytes = limit
+            if type(key) is KeyRecord:
+                if type(record := key.record) is bytes:
+                    string_bytes = len(record)
+                elif missing := self._target.missing_type(record):
+                    self.unsupported.add(key.database, name, f"{missing}, which the target lacks")
+                    continue
+            elif isinstance(key, UnsupportedKey):
+                self.unsupported.add(key.database, name, key.type_name)
                 continue
             if key.expire_ms and key.expire_ms <= now_ms:
                 self.expired += 1
                 continue
             self.keys[key.database if selected is None else 0] += 1
-            self.slot_keys[slot] = key.key
-            self.slot_bytes[slot] += len(key.key) + _KEY_BYTES
+            self.slot_keys[slot] = name
             if self._duplicates is not None:
-                self._duplicates.add(self._number, key.database, key.key)
-            if (
-                type(key) is KeyRecord
-                and type(key.record) is bytes
-                and len(key.record) + len(key.key) < limit
-                and "SET" in self.commands
-            ):
-                if len(key.record) > _INTEGER_BYTES:
-                    self.slot_bytes[slot] += len(key.record)
+                self._duplicates.add(self._number, key.database, name)
+            size = len(name) + _KEY_BYTES
+            if string_bytes + len(name) < limit and "SET" in commands:
+                size += string_bytes if string_bytes > _INTEGER_BYTES else 0
             elif problem := self._examine(slot, key):
-                self.unfit.add(key.database, key.key, problem)
+                self.unfit.add(key.database, name, problem)
+            slot_bytes[slot] += size
+            if self._kept is not None:
+                self._keep(self._kept, slot, key)
+
+    def _keep(self, kept: list[tuple[int, Key]], slot: int, key: KeyRecord | LargeKey) -> None:
+        if isinstance(key, KeyRecord):
+            self._kept_bytes += _KEPT_KEY_BYTES + len(key.key) + values.weight(key.record)
+        if isinstance(key, LargeKey) or self._kept_bytes > _KEPT_BYTES_MAX:
+            self._kept = None
+            return
+        if self._inputs.database is not None:
+            key.database = 0
+        kept.append((slot, key))
 
     def _add_library(self, code: bytes) -> None:
         name = library_name(code)

@@ -90,9 +90,9 @@ def write_request(key: KeyRecord, rdb_version: int, usage: Request, *, replace: 
     record = key.record
     if type(record) is bytes and not usage:
         request: Request = (b"SET", key.key, record) if replace else (b"SET", key.key, record, b"NX")
-        return (*request, b"PXAT", key.expire_ms) if key.expire_ms else request
+        return (*request, b"PXAT", b"%d" % key.expire_ms) if key.expire_ms else request
     payload = dump_payload(record, compress=False, version=rdb_version)
-    request = (b"RESTORE", key.key, key.expire_ms, payload, b"ABSTTL", *usage)
+    request = (b"RESTORE", key.key, b"%d" % key.expire_ms, payload, b"ABSTTL", *usage)
     return (*request, b"REPLACE") if replace else request
 
 
@@ -147,6 +147,12 @@ def lasting_fields(record: HashRecord, now_ms: int) -> Mapping[bytes, bytes]:
         return record.fields
     items = record.fields.items()
     return {field: value for field, value in items if not may_have_expired(expiries.get(field, 0), now_ms)}
+
+
+def all_identical(keys: Sequence[KeyRecord], replies: list[Any]) -> bool:
+    """A shortcut for strings, which most keys are. It takes two replies for each key."""
+    expiries = [key.expire_ms or -1 for key in keys]
+    return replies[::2] == [key.record for key in keys] and replies[1::2] == expiries
 
 
 def matches(key: KeyRecord, replies: Sequence[Any], now_ms: int) -> bool:
