@@ -1,45 +1,96 @@
-"""Turns a restore point into RDB files. A temporary node loads each shard's part as its AOF."""
+"""Turns a restore point into RDB files. A temporary node replays the writes after each snapshot, if any."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
-from itertools import chain
+from itertools import chain, islice, takewhile
 from pathlib import Path
-from typing import Any
+
+import redis
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.tools.lib.archives.download import BASE, STREAM
-from starling.tools.lib.archives.points import Share
+from starling.tools.lib.archives.points import ShardPoint, Share
 from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.bulk.writing.functions import library_name
+
+_NO_WRITE = re.compile(
+    rb"\*1\r\n\$4\r\nPING\r\n|\*2\r\n\$6\r\nSELECT\r\n\$\d+\r\n\d+\r\n"
+    rb"|\*3\r\n\$8\r\nREPLCONF\r\n\$6\r\nGETACK\r\n\$1\r\n\*\r\n",
+    re.IGNORECASE,
+)
+_IDLE_STREAM_BYTES_MAX = 4 << 20
+"""A month of pings."""
+_MOVED_KEYS_MAX = 10_000
 
 
-def restore_files(shares: Sequence[Share], folder: Path) -> list[InputFile]:
-    """Takes what download() has written. It needs the memory of one shard at a time."""
+def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[bytes] = ()) -> list[InputFile]:
+    """Takes what download() has written. It needs the memory of one shard at a time.
+
+    With `patterns`, the files may lack the keys that match none of them.
+    """
     files: dict[str, InputFile] = {}
-    libraries: set[str] = set()
+    names: set[str] = set()
     for share in shares:
-        with replayed(folder, share.shard) as client:
-            # A library that is being replaced can differ between shards, so the first one's counts.
-            names = {_library_name(each) for each in client.function_list()}
-            for name in names & libraries:
-                client.function_delete(name)
-            libraries |= names
-            client.save()
-        for name in (BASE, STREAM):
-            (folder / share.shard.stream / "aof" / name).unlink()
-        path = (folder / share.shard.stream / "dump.rdb").rename(folder / f"{share.shard.stream}.rdb")
-        files[share.shard.stream] = InputFile(RdbFile(path), owned=share.slots)
+        stream = share.shard.stream
+        is_snapshot = not _has_writes(folder / stream / "aof" / STREAM)
+        path = folder / stream / "aof" / BASE if is_snapshot else _replay(share.shard, folder, patterns)
+        rdb = RdbFile(path.rename(folder / f"{stream}.rdb"))
+        # A library that is being replaced can differ between shards, so the first one's counts.
+        libraries = _libraries(rdb)
+        files[stream] = InputFile(
+            rdb,
+            owned=share.slots,
+            skipped_libraries={code for name, code in libraries.items() if name in names},
+            is_checked=is_snapshot,
+        )
+        names.update(libraries)
     for share in shares:
         files[share.shard.stream].skipped = _left_to_sources(share, files)
     return [*files.values()]
 
 
-def _library_name(library: Any) -> str:
-    fields = library if isinstance(library, dict) else dict(zip(library[::2], library[1::2], strict=True))
-    return str(fields[b"library_name"], "ascii")
+def _has_writes(stream: Path) -> bool:
+    return stream.stat().st_size > _IDLE_STREAM_BYTES_MAX or bool(_NO_WRITE.sub(b"", stream.read_bytes()))
+
+
+def _replay(shard: ShardPoint, folder: Path, patterns: Sequence[bytes]) -> Path:
+    """Returns the RDB file that the temporary node has saved."""
+    spare = int(shard.state.databases)
+    with replayed(folder, shard, *(("--databases", str(spare + 1)) if patterns else ())) as client:
+        if patterns:
+            _drop_other_keys(client, patterns, spare)
+        client.save()
+    for name in (BASE, STREAM):
+        (folder / shard.stream / "aof" / name).unlink()
+    return folder / shard.stream / "dump.rdb"
+
+
+def _drop_other_keys(client: redis.Redis, patterns: Sequence[bytes], spare: int) -> None:
+    """Swaps each database for its matching keys if those are few, so that the rest is not saved."""
+    for name in client.info("keyspace"):
+        database = int(name.removeprefix("db"))
+        client.select(database)
+        found = chain.from_iterable(client.scan_iter(each, _MOVED_KEYS_MAX) for each in patterns)
+        if len(keys := [*islice(found, _MOVED_KEYS_MAX)]) == _MOVED_KEYS_MAX:
+            continue
+        pipeline = client.pipeline(transaction=False)
+        pipeline.select(database)
+        for key in keys:
+            pipeline.move(key, spare)
+        pipeline.flushdb(asynchronous=True)
+        pipeline.swapdb(database, spare)
+        pipeline.execute()
+
+
+def _libraries(rdb: RdbFile) -> dict[str, bytes]:
+    """A node writes its libraries before its keys."""
+    parts = takewhile(lambda each: isinstance(each, AuxField | FunctionLibrary), rdb.parts())
+    return {library_name(each.code): each.code for each in parts if isinstance(each, FunctionLibrary)}
 
 
 def _left_to_sources(share: Share, files: dict[str, InputFile]) -> set[bytes]:

@@ -41,6 +41,10 @@ class InputFile:
     """How many files its backup has."""
     skipped: Container[bytes] = ()
     """The keys to leave out, in any database."""
+    skipped_libraries: Container[bytes] = ()
+    """The code of the function libraries to leave out."""
+    is_checked: bool = False
+    """Whether its checksum has just been verified, during its download."""
 
     @property
     def slots(self) -> frozenset[int]:
@@ -77,10 +81,12 @@ class InputFile:
     def check(self) -> None:
         """Raises AdminError if the file's size or checksums are wrong."""
         path, entry = self.rdb.path, self.entry
-        if entry is not None and self.rdb.size != entry.bytes:
+        if entry is None:
+            if not self.is_checked:
+                self.rdb.check()
+        elif self.rdb.size != entry.bytes:
             raise AdminError(f"{path} is damaged: it has {self.rdb.size} bytes instead of {entry.bytes}")
-        sha256 = self.rdb.checked_sha256()
-        if entry is not None and sha256 != entry.sha256:
+        elif self.rdb.checked_sha256() != entry.sha256:
             raise AdminError(f"{path} is damaged: its SHA-256 checksum differs from the manifest's")
 
 
@@ -121,7 +127,7 @@ class Inputs:
         self.total_bytes = sum(file.rdb.size for file in self.files)
         self.database = database
         self.patterns = patterns
-        self._matchers = [*map(matcher, patterns)]
+        self.matches = _any_matcher(patterns)
         self._shared = shared or {}
         self.current = self.files[0]
         """The file that is being read."""
@@ -169,9 +175,6 @@ class Inputs:
                 entries |= shared_state.load(folder, each.shared_sha256)
         return entries
 
-    def matches(self, key: bytes) -> bool:
-        return any(matches(key) for matches in self._matchers)
-
     @property
     def may_overlap(self) -> bool:
         """Whether a key may occur twice. The files of one backup have disjoint slots."""
@@ -218,7 +221,9 @@ class Inputs:
                     self.stray_key = file, part.key
                 elif part.key not in skipped:
                     yield slot, part
-            elif isinstance(part, FunctionLibrary) and not self.patterns:
+            elif isinstance(part, FunctionLibrary) and not (
+                self.patterns or part.code in file.skipped_libraries
+            ):
                 on_library(part.code)
 
     def all_keys(self) -> Iterator[tuple[int, Key]]:
@@ -243,6 +248,11 @@ class Inputs:
             elif key.database == self.database:
                 key.database = 0
                 yield slot, key
+
+
+def _any_matcher(patterns: Sequence[bytes]) -> Callable[[bytes], bool]:
+    matchers = [*map(matcher, patterns)]
+    return matchers[0] if len(matchers) == 1 else lambda key: any(each(key) for each in matchers)
 
 
 def _shard_file(folder: Path, entry: ShardEntry) -> Path:

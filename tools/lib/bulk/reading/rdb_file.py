@@ -7,7 +7,7 @@ import os
 import stat
 import tempfile
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import IO, BinaryIO, TypeAlias
@@ -64,7 +64,7 @@ def _expand(path: Path, out: IO[bytes]) -> None:
 
 
 class RdbFile:
-    """An RDB file that can be read several times. Its checksum is left to checked_sha256().
+    """An RDB file that can be read several times. Its checksum is left to check().
 
     `offset` is how far the current pass has come. `skipped_modules` names the module data that belongs to no
     key, such as search indexes. `relaxed` accepts unknown RDB versions.
@@ -102,14 +102,20 @@ class RdbFile:
         return file
 
     def checked_sha256(self) -> str:
-        """Returns the SHA-256. Raises UnreadableFileError unless the RDB header and CRC are right."""
-        digest, crc, tail = hashlib.sha256(), 0, b""
+        """Runs check(), and returns the SHA-256."""
+        digest = hashlib.sha256()
+        self.check(digest.update)
+        return digest.hexdigest()
+
+    def check(self, on_chunk: Callable[[bytes], None] = lambda _: None) -> None:
+        """Raises UnreadableFileError unless the RDB header and CRC are right."""
+        crc, tail = 0, b""
         with self._open() as file:
             header = file.read(versions.HEADER_BYTES)
             _check_header(self.path, header)
             file.seek(0)
             while chunk := file.read(16 * _CHUNK_BYTES):
-                digest.update(chunk)
+                on_chunk(chunk)
                 data = tail + chunk
                 crc, tail = crc64(data[:-CHECKSUM_BYTES], crc), data[-CHECKSUM_BYTES:]
         # A file that was saved with `rdbchecksum no` ends in zeros.
@@ -117,7 +123,6 @@ class RdbFile:
             raise UnreadableFileError(
                 self.path, "wrong RDB checksum: the file is damaged, truncated or an AOF"
             )
-        return digest.hexdigest()
 
     def parts(self) -> Iterator[Part]:
         """Yields the records of the file. A LargeKey can be read only until the next part is taken.
@@ -150,8 +155,10 @@ class RdbFile:
         reader = new_reader()
         reader.feed(header)
         base = self.offset = 0  # `base` is the file offset that corresponds to the reader's offset 0.
+        position = len(header)  # tell() is a system call.
         while not reader.is_done:
             if chunk := file.read(_CHUNK_BYTES):
+                position += len(chunk)
                 reader.feed(chunk)
             else:
                 reader.end()
@@ -160,13 +167,13 @@ class RdbFile:
             unsupported.clear()
             self.skipped_modules.update(reader.skipped_modules)
             self.offset = base + reader.offset
-            if reader.is_done or file.tell() - self.offset <= _LARGE_BYTES:
+            if reader.is_done or position - self.offset <= _LARGE_BYTES:
                 continue
             if large := large_key_at(file.fileno(), header, self.offset, reader.database):
                 large.producers, large.on_read = reader.pending_producers, partial(setattr, self, "offset")
                 if key_slot(large.key) not in reader.importing_slots:
                     yield large
-                self.offset = file.seek(large.end())
+                self.offset = position = file.seek(large.end())
                 # Continue after the large value with a new reader that is in the same database.
                 start = header + bytes((codes.SELECT,)) + encode_length(reader.database)
                 before, base = reader, self.offset - len(start)

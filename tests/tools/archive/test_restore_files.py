@@ -1,0 +1,64 @@
+"""Turns the downloaded snapshots and streams of a point into the files of a restore."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from starling.protocol.resp.primitives import encode_command
+from starling.tools.lib.archives import replay
+from starling.tools.lib.archives.download import BASE, STREAM
+from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.nodes.slots import ALL_SLOTS
+from tests.tools.backup.helpers import write_rdb
+
+IDLE = ("SELECT 0", "ping", "REPLCONF GETACK *", "PING")
+
+
+def library(version):
+    return b"#!lua name=lib\nredis.register_function('version', function() return %d end)" % version
+
+
+def downloaded(folder, name, keys, commands, libraries=()):
+    """Writes what download() does, and returns the share."""
+    aof = folder / name / "aof"
+    aof.mkdir(parents=True)
+    write_rdb(aof / BASE, *keys, libraries=libraries)
+    (aof / STREAM).write_bytes(b"".join(encode_command(each.encode().split(b" ")) for each in commands))
+    (aof / "node.aof.manifest").write_text(f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n")
+    shard = SimpleNamespace(stream=name, address=name, state=SimpleNamespace(databases=4, settings={}))
+    return SimpleNamespace(shard=shard, slots=ALL_SLOTS, arriving={})
+
+
+def contents(files):
+    return {(key.database, key.key, key.record, key.expire_ms) for _, key in Inputs(files, None).all_keys()}
+
+
+def test_a_snapshot_without_later_writes_needs_no_node(tmp_path, monkeypatch):
+    monkeypatch.delattr(replay, "replayed")
+    share = downloaded(tmp_path, "a", [(0, b"k", b"old")], IDLE)
+    assert contents(replay.restore_files([share], tmp_path)) == {(0, b"k", b"old", 0)}
+
+
+def test_the_first_version_of_a_library_counts(tmp_path):
+    shares = [downloaded(tmp_path, str(each), [], IDLE, [library(each).decode()]) for each in (1, 2)]
+    inputs, found = Inputs(replay.restore_files(shares, tmp_path), None), []
+    for file in inputs.files:
+        assert not [*inputs.keys(file, found.append)]
+    assert found == [library(1)]
+
+
+@pytest.mark.slow
+def test_a_write_that_looks_like_a_ping_is_replayed(tmp_path):
+    ping = encode_command([b"PING"])
+    share = downloaded(tmp_path, "a", [(0, b"k", b"old")], [*IDLE, f"SET k {ping.decode()}", *IDLE])
+    assert contents(replay.restore_files([share], tmp_path)) == {(0, b"k", ping, 0)}
+
+
+@pytest.mark.slow
+def test_only_the_matching_keys_of_each_database_are_saved(tmp_path):
+    keys = [(database, name, b"%d" % database) for database in (0, 1, 3) for name in (b"cart", b"user")]
+    far_ms = 4 * 10**12
+    commands = ["FT.CREATE i SCHEMA t TAG", f"PEXPIREAT cart {far_ms}", "SELECT 1", "RENAME cart other"]
+    share = downloaded(tmp_path, "a", keys, commands)
+    files = replay.restore_files([share], tmp_path, [b"c*", b"cart"])
+    assert contents(files) == {(0, b"cart", b"0", far_ms), (3, b"cart", b"3", 0)}
