@@ -25,6 +25,7 @@ from starling.tools.bench.harness.servers import (
     start_replica,
 )
 from starling.tools.lib.archives.catalog import open_catalog
+from starling.tools.lib.client.connection import config
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
@@ -119,17 +120,39 @@ def _read_costs(server: RunningServer, writes: int) -> list[Reading]:
     ]
 
 
-def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
-    keys = server.client.call("DBSIZE")
-    with _archiving(server) as (archiver, folder), running(STARLING) as target:
+def _time_load(server: RunningServer) -> float:
+    """Returns the seconds in which an empty node that is already running loads the server's RDB file."""
+    server.client.call("SAVE", timeout_s=_TIMEOUT_S)
+    with running(STARLING) as node:
+        saved, loaded = (Path(str(config(each.client, "dir")), "dump.rdb") for each in (server, node))
+        saved.rename(loaded)
+        start_s = time.monotonic()
+        node.client.call("DEBUG", "RELOAD", "NOSAVE", timeout_s=_TIMEOUT_S)
+        return time.monotonic() - start_s
+
+
+def _time_restore(folder: Path, keys: int) -> float:
+    with running(STARLING) as target:
         start_s = time.monotonic()
         command = [*_CLI, "restore", f"{HOST}:{target.port}", str(folder), "--yes"]
         done = subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_S)
         restore_s = time.monotonic() - start_s
         if done.returncode or target.client.call("DBSIZE") != keys:
             raise AdminError(f"the restore failed: {done.stderr.strip()}")
+    return restore_s
+
+
+def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
+    keys, load_s = server.client.call("DBSIZE"), _time_load(server)
+    data = f"{keys:,} values of 1 kB"
+    readings = [Reading(f"A node loads {data}", load_s * 1000, " ms")]
+    with _archiving(server) as (archiver, folder):
+        times_s = {f"Restore of {data}": _time_restore(folder, keys)}
+        server.client.call("APPEND", "data:0", "0")
+        _await_point(folder, server)
+        times_s[f"Restore of {data} and a later write"] = _time_restore(folder, keys)
         memory = _watch(server, writes, archiver, folder)[2]
-    return [
-        Reading(f"Restore of {keys:,} values of 1 kB", restore_s * 1000, " ms"),
-        Reading(f"The archiver's memory with {keys:,} values of 1 kB", memory / 1e6, " MB"),
-    ]
+    for title, restore_s in times_s.items():
+        readings.append(Reading(title, restore_s * 1000, " ms"))
+        readings.append(Reading(f"{title}, against the load", restore_s / load_s, " times"))
+    return [*readings, Reading(f"The archiver's memory with {data}", memory / 1e6, " MB")]

@@ -18,7 +18,7 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 @pytest.mark.release
 def test_it_measures_costs_lag_memory_and_restores(plan: Plan) -> None:
     rows = list(run_archive(replace(plan, rounds=1, keys=10_000)))
-    assert [row.unit for row in rows] == [*3 * ["/s"], " ms", *2 * [" ms", " MB"]]
+    assert [row.unit for row in rows] == [*3 * ["/s"], " ms", *2 * [" ms", *2 * [" ms", " times"], " MB"]]
     assert all(row.value(STARLING.name) for row in rows)
 
 
