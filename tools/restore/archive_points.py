@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -25,7 +25,7 @@ from starling.tools.lib.storage.locations import Location
 
 @contextmanager
 def point_files(
-    location: Location, time_ms: int | None, *, with_settings: bool
+    location: Location, time_ms: int | None, patterns: Sequence[bytes], *, with_settings: bool
 ) -> Iterator[tuple[list[InputFile], Entries]]:
     """Without a time, it takes the newest point. Raises AdminError, or OSError for the storage."""
     catalog = open_catalog(location) if time_ms is None else _catalog_up_to(location, time_ms)
@@ -45,7 +45,7 @@ def point_files(
                 )
         wants_shared = point.shared and with_settings
         shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
-        yield restore_files(shares, Path(folder.name)), shared
+        yield restore_files(shares, Path(folder.name), patterns), shared
 
 
 def _warn_of_later_points(catalog: Catalog, point: Point) -> None:

@@ -134,7 +134,7 @@ def _inputs(
     if len(sources) == 1 and read_identity(location := open_location(sources[0])):
         from starling.tools.restore.archive_points import point_files
 
-        with point_files(location, at_ms, with_settings=with_settings) as (files, shared):
+        with point_files(location, at_ms, patterns, with_settings=with_settings) as (files, shared):
             yield Inputs(files, database, patterns, shared)
         return
     if at_ms is not None:
