@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from starling.tools.lib.archives import names
-from starling.tools.lib.archives.names import BLOCKS, block_start
+from starling.tools.lib.archives.names import block_start
 from starling.tools.lib.archives.objects import BadObjectError, Extent, Objects, batches, cover, damage_of
 from starling.tools.lib.archives.segments import Builder
 
@@ -39,7 +39,9 @@ def plan(extents: list[Extent], damaged: Container[str], stored: int) -> Plan:
             each for each in extents if whole.first <= each.first <= each.last <= whole.last and each != whole
         ]:
             replaced[whole] = sources
-    size = BLOCKS[-1] if usable and block_start(usable[0].first) < block_start(stored) else BLOCKS[0]
+    size = (
+        names.BLOCKS[-1] if usable and block_start(usable[0].first) < block_start(stored) else names.BLOCKS[0]
+    )
     complete = (each for each in usable if each.last < block_start(stored, size) and each not in replaced)
     blocks = groupby(complete, lambda each: block_start(each.first, size))
     merges = [batch for _, block in blocks for batch in batches(block) if len(batch) > 1]
@@ -52,7 +54,7 @@ def _name_of(sources: list[Extent]) -> str:
 
 def merge_block(start: int, stored: int, known: Container[str], objects: Objects) -> Progress:
     """Runs one round in the first large block from `start` on that has objects. `known` are damaged."""
-    listed = objects.extents(start, BLOCKS[-1] + BLOCKS[0])
+    listed = objects.extents(start, names.BLOCKS[-1] + names.BLOCKS[0])
     start = block_start(min([stored, *(each.first for each in listed)]))
     found = plan([each for each in listed if block_start(each.first) == start], known, stored)
     damaged: dict[str, str] = {}
@@ -74,7 +76,7 @@ def merge_block(start: int, stored: int, known: Container[str], objects: Objects
         except BadObjectError as error:
             note(error, sources)
     is_done = not (found.merges or found.replaced) and start < block_start(stored)
-    return Progress(start + BLOCKS[-1] * is_done, damaged)
+    return Progress(start + names.BLOCKS[-1] * is_done, damaged)
 
 
 def _merge(sources: list[Extent], objects: Objects) -> None:

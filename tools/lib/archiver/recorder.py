@@ -22,7 +22,13 @@ from starling.tools.lib.archiver.upkeep import Upkeep
 from starling.tools.lib.archiver.uploads import Uploads
 from starling.tools.lib.archiver.warning_log import WarningLog
 from starling.tools.lib.archives.catalog import show_time
-from starling.tools.lib.archives.points import NotRestorableError, ShardPoint, choose_shares, stale_slots
+from starling.tools.lib.archives.points import (
+    NotRestorableError,
+    Point,
+    ShardPoint,
+    choose_shares,
+    stale_slots,
+)
 from starling.tools.lib.client.connection import Address, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.spool import Spool
@@ -82,6 +88,11 @@ class Recorder:
         self._discovery: Future[View] | None = None
         self._location = opened.objects.location
         self._steps = self._run()
+
+    @property
+    def last_point(self) -> Point | None:
+        """It may not be stored yet."""
+        return self._timeline.last
 
     def tick(self) -> None:
         """Raises AdminError if another archiver takes over, or OSError if the spool is full."""

@@ -28,6 +28,10 @@ class Timeline:
         self._shared_data: bytes | None = None
 
     @property
+    def last(self) -> Point | None:
+        return self._last
+
+    @property
     def stored_shared(self) -> str:
         """The object with the shared settings, unless it may still wait for its upload."""
         numbers = names.numbers_of(self._shared)

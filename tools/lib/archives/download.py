@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import BinaryIO
@@ -21,7 +21,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
 
 BASE, STREAM = "base.rdb", "stream.aof"
-_MANIFEST = f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n"
+MANIFEST = f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n"
 
 
 def download_point(catalog: Catalog, time_ms: int | None, folder: Path) -> Point:
@@ -58,18 +58,27 @@ def download(catalog: Catalog, shards: Sequence[ShardPoint], point: Point, folde
                 for chunk in catalog.objects.snapshot_chunks(snapshot):
                     with temporary_space("the archive's snapshots"):
                         stage.bytes += base.write(chunk)
-            (aof / "node.aof.manifest").write_text(_MANIFEST)
-            file = stack.enter_context((aof / STREAM).open("wb"))
+            (aof / "node.aof.manifest").write_text(MANIFEST)
+            files[name] = file = stack.enter_context((aof / STREAM).open("wb"))
             file.write(encode_command([b"SELECT", _stream_database(aof / BASE)]))
-            files[name] = _StreamFile(file, snapshot)
-        for extent, whole in catalog.read(first, point.number):
-            with damage_of(extent.name), temporary_space("the archive's streams"):
-                for piece in whole.pieces(point.serial):
-                    if piece.stream in files:
-                        files[piece.stream].write(piece)
-            stage.bytes += extent.size
-        for each in shards:
-            files[each.stream].cut(each.state.offset)
+        for size in write_streams(catalog, shards, point, files):
+            stage.bytes += size
+
+
+def write_streams(
+    catalog: Catalog, shards: Sequence[ShardPoint], point: Point, files: Mapping[str, BinaryIO]
+) -> Iterator[int]:
+    """Appends each shard's stream after its snapshot to its file. Yields the size of each object it reads."""
+    snapshots = {each.stream: each.snapshot for each in shards if each.snapshot is not None}
+    streams = {name: _StreamFile(files[name], each) for name, each in snapshots.items()}
+    for extent, whole in catalog.read(min(each.first for each in snapshots.values()), point.number):
+        with damage_of(extent.name), temporary_space("the archive's streams"):
+            for piece in whole.pieces(point.serial):
+                if piece.stream in streams:
+                    streams[piece.stream].write(piece)
+        yield extent.size
+    for each in shards:
+        streams[each.stream].cut(each.state.offset)
 
 
 def _stream_database(path: Path) -> bytes:

@@ -12,7 +12,9 @@ BLOCKS = (64, 4096)
 _NAME = re.compile(r"[a-z]+/(\d{12})(?:-(\d{12})|-\w+\.(?:rdb|json))?")
 
 
-def block_start(number: int, size: int = BLOCKS[-1]) -> int:
+def block_start(number: int, size: int = 0) -> int:
+    """The default is a large block."""
+    size = size or BLOCKS[-1]
     return (max(number, 1) - 1) // size * size + 1
 
 

@@ -10,6 +10,7 @@ from starling.protocol.archiving import NodeState
 from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
 
 _DROP_KEYS_MIN = 10
+_slots_of = lru_cache(maxsize=8)(from_ranges)
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +50,7 @@ class ShardPoint:
 
     @property
     def claim(self) -> frozenset[int]:
-        return from_ranges(self.state.slots)
+        return _slots_of(tuple(map(tuple, self.state.slots)))
 
 
 @dataclass(slots=True)
@@ -140,7 +141,7 @@ def _won(claims: tuple[tuple[Sequence[int], ...], ...]) -> list[frozenset[int]]:
     """Gives each slot to its first claim. This takes milliseconds, and claims rarely change."""
     won, left = [], set(ALL_SLOTS)
     for claim in claims:
-        won.append(from_ranges(claim) & left)
+        won.append(_slots_of(claim) & left)
         left -= won[-1]
     return won
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice, takewhile
 from pathlib import Path
 
@@ -50,7 +50,7 @@ def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[byte
         )
         names.update(libraries)
     for share in shares:
-        files[share.shard.stream].skipped = _left_to_sources(share, files)
+        files[share.shard.stream].skipped = left_to_sources(share, lambda name: _keys(files[name]))
     return [*files.values()]
 
 
@@ -93,15 +93,14 @@ def _libraries(rdb: RdbFile) -> dict[str, bytes]:
     return {library_name(each.code): each.code for each in parts if isinstance(each, FunctionLibrary)}
 
 
-def _left_to_sources(share: Share, files: dict[str, InputFile]) -> set[bytes]:
+def _keys(file: InputFile) -> Iterator[bytes]:
+    return (each.key for each in file.rdb.parts() if not isinstance(each, AuxField | FunctionLibrary))
+
+
+def left_to_sources(share: Share, keys_of: Callable[[str], Iterable[bytes]]) -> set[bytes]:
     """Of a slot that is moving here, the source's keys count, and so do its deletions that are in doubt."""
     keys: set[bytes] = set()
     for source in {each.stream: each for each in share.arriving.values()}.values():
-        parts = (
-            each
-            for each in files[source.stream].rdb.parts()
-            if not isinstance(each, AuxField | FunctionLibrary)
-        )
-        held = chain((each.key for each in parts), (each.encode("latin-1") for each in source.state.in_doubt))
+        held = chain(keys_of(source.stream), (each.encode("latin-1") for each in source.state.in_doubt))
         keys.update(key for key in held if share.arriving.get(key_slot(key)) is source)
     return keys

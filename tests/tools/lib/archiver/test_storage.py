@@ -21,9 +21,7 @@ SAMPLE = Path(__file__).parents[2] / "archive" / "version_1"
 
 @pytest.fixture
 def small_blocks(monkeypatch):
-    for module in (names, merging):
-        monkeypatch.setattr(module, "BLOCKS", (4, 16))
-    monkeypatch.setattr(names.block_start, "__defaults__", (16,))
+    monkeypatch.setattr(names, "BLOCKS", (4, 16))
 
 
 def assert_all_right(world):
