@@ -38,7 +38,15 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
-from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, BY_HAND, NAMES, SEARCH, SELF_MANAGING, select
+from starling.tools.sim.history.kinds import (
+    ARCHIVE,
+    AUTOPILOT_GROUPS,
+    BY_HAND,
+    NAMES,
+    SEARCH,
+    SELF_MANAGING,
+    select,
+)
 from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
 from starling.tools.sim.history.outcome import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import DURATION_MS, try_history
@@ -129,6 +137,10 @@ Acks = Annotated[
     ),
 ]
 Search = Annotated[bool, typer.Option("--search", help="Add clients that change indexes and search.")]
+Archive = Annotated[
+    bool,
+    typer.Option("--archive", help="Add an archiver with its own faults, and restore each of its points."),
+]
 Brief = Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")]
 
 
@@ -250,6 +262,7 @@ def history(
         int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=1, max=5)
     ] = None,
     search: Search = False,
+    archive: Archive = False,
     duration_ms: FaultDuration = DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -260,8 +273,9 @@ def history(
     Each seed simulates whole nodes and clients while admin operations and faults run concurrently. Exits with
     1 if any seed fails.
     """
+    only = only or ["resharding" if archive else "all"]
     kinds = select(_kinds(only, _HISTORY_KINDS, "--only"), _kinds(without, _HISTORY_KINDS, "--without"))
-    kinds |= {SEARCH} if search else set()
+    kinds |= {kind for kind, is_added in ((SEARCH, search), (ARCHIVE, archive)) if is_added}
     number = _number_of(acks, 1000)
     work = partial(
         try_history, acks=number, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
@@ -298,6 +312,7 @@ def autopilot(
         bool, typer.Option("--one-address", help="Add plain clients that pipeline through standalone-port.")
     ] = False,
     search: Search = False,
+    archive: Archive = False,
     duration_ms: FaultDuration = AUTOPILOT_DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -313,7 +328,7 @@ def autopilot(
         _kinds(without, _AUTOPILOT_KINDS, "--without"),
         AUTOPILOT_GROUPS,
     )
-    kinds |= {SEARCH} if search else set()
+    kinds |= {kind for kind, is_added in ((SEARCH, search), (ARCHIVE, archive)) if is_added}
     if search and unsharded:
         raise typer.BadParameter("needs a sharded cluster", param_hint="--search")
     if (number := _number_of(acks, 2)) == 0 and (search or one_address):
@@ -433,9 +448,12 @@ def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
 
 
 def _show_hits(title: str, hits: Counter[str]) -> None:
-    for label, is_query in ((title, False), ("Search", True)):
-        if names := sorted(name for name in hits if name.startswith("queries") == is_query):
-            say(f"{label}: {', '.join(f'{name} {hits[name]}' for name in names)}")
+    groups: dict[str, list[str]] = {title: [], "Search": [], "Archive": []}
+    for name, count in sorted(hits.items()):
+        short = name.removeprefix("archive: ")
+        label = "Search" if name.startswith("queries") else title if short == name else "Archive"
+        groups[label].append(f"{short} {count}")
+    say(*(f"{label}: {', '.join(counts)}" for label, counts in groups.items() if counts))
 
 
 def _search(

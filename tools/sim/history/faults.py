@@ -10,7 +10,7 @@ from functools import partial
 
 from starling.tools.sim.history import liveness, sickness
 from starling.tools.sim.history.clients import HistoryClient
-from starling.tools.sim.history.kinds import SEARCH
+from starling.tools.sim.history.kinds import ARCHIVE, SEARCH
 from starling.tools.sim.history.machines import OTHER, Machine
 from starling.tools.sim.history.network_faults import NetworkFaults
 from starling.tools.sim.history.overlaps import Overlap
@@ -75,7 +75,7 @@ class Faults:
         """Starts injecting faults at random times."""
         state, rng = self._state, self._random
         if not state.is_aimed:
-            factor = 3 if SEARCH in state.kinds else 1  # A query needs all shards at once.
+            factor = 3 if {SEARCH, ARCHIVE} & state.kinds else 1  # These need all shards at once.
             state.repeat(partial(rng.uniform, 50, factor * rng.choice((1500, 1800, 3500))), self.inject)
             self._overlap.start()
         state.repeat(partial(rng.uniform, 50, 700), self._save)

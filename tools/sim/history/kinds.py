@@ -119,9 +119,16 @@ DIRECTORIES = {
 """Faults that follow the others (directories.py). They too are injected only when named in --only."""
 SEARCH = "search"
 """The kind that --search adds (searches.py)."""
+ARCHIVE = "archive"
+"""The kind that --archive adds (archive/)."""
 
 KEY_BY_KEY = frozenset(("cli-reshard", "reshard", "fix"))
 """The operations that open slots. Without them, a run must end in order without `starling fix`."""
+_RESHARDING = (
+    *sorted(KEY_BY_KEY), "atomic-reshard", "migrate-slots", "kill-tool", "migrate-timeout", "stalled-move",
+    "failover", "crash", "quick-restart", "power-cut", "blackout", "partition", "pause", "transactions",
+)  # fmt: skip
+"""Slot moves and the basic faults, which are the default of `sim history --archive`."""
 GROUPS = {
     "all": (*OPERATIONS, *FAULTS),
     "operations": tuple(OPERATIONS),
@@ -131,6 +138,7 @@ GROUPS = {
     "directories": tuple(DIRECTORIES),
     "firewall": ("reject", "one-way-reject"),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
+    "resharding": _RESHARDING,
 }
 AUTOPILOT_GROUPS = GROUPS | {
     "crash": ("crash", "quick-restart"),
@@ -154,7 +162,8 @@ def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
     """Returns whether a run has a kind that only a share of all runs has. If few kinds are selected, every
     run has them.
     """
-    count = len(kinds - {"quick-restart", "partition-admin", "one-way-reject", SEARCH})  # May be implied.
+    # These may be implied.
+    count = len(kinds - {"quick-restart", "partition-admin", "one-way-reject", SEARCH, ARCHIVE})
     return kind in kinds and (count <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
 
 
@@ -168,6 +177,8 @@ def is_aimed(seed: int, kinds: frozenset[str]) -> bool:
 
 def draw_outage(seed: int, kinds: frozenset[str]) -> str:
     """Returns the kind of a run's outage, or "" if it has none."""
+    if ARCHIVE in kinds:
+        return ""  # It would double the length of a run.
     rng = random.Random(f"kind of outage {seed}")
     # These two have the most variants.
     choices = [kind for kind in (*OUTAGES, *("sick-disk", "majority-returns") * 2) if kind in kinds]

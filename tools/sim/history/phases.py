@@ -5,16 +5,17 @@ from __future__ import annotations
 import random
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 
 from starling.tools.sim.history.aiming import Aiming
+from starling.tools.sim.history.archive.run import Archiving
 from starling.tools.sim.history.clients import HistoryClient, keys_of, retry
 from starling.tools.sim.history.directories import DirectoryFaults
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.in_flight import InFlight
-from starling.tools.sim.history.kinds import SEARCH, draw_outage, is_drawn
+from starling.tools.sim.history.kinds import ARCHIVE, SEARCH, draw_outage, is_drawn
 from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
@@ -78,12 +79,19 @@ class Run(Preset[State, Result]):
         self._directories = DirectoryFaults(state, self._faults, self._settle)
         self._strikes_founding = state.has("founding", 0.35) and state.outage != "founder-loss"
         self._unreachable: list[str] = []
+        self._archiving = Archiving(state, self._faults) if ARCHIVE in state.kinds else None
+
+    def run(self, with_timeline: bool) -> Result:
+        with self._archiving.running() if self._archiving else nullcontext():
+            return super().run(with_timeline)
 
     def _form(self) -> None:
         if self._state.has("other-cluster", 0.1):
             self._state.add_other_cluster(self._random.choice(("", "other")))
         self._found()
         self._directories.start()
+        if self._archiving:
+            self._archiving.start()
         self._searches = start_searches(self._state, self._duration_ms) if SEARCH in self._state.kinds else []
 
     def _check(self) -> None:
@@ -94,6 +102,8 @@ class Run(Preset[State, Result]):
         self._faults.stop(RECOVERY_MS)
         self._recover()
         self._check_data()
+        if self._archiving:
+            self._archiving.check()
         if state.outage not in ("", "founder-loss") and not state.failures:
             self._settle()
             Outage(state).run()

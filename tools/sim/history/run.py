@@ -12,7 +12,7 @@ from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history import migrations
 from starling.tools.sim.history.admin import Admin
-from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, SEARCH, draw_outage, is_aimed
+from starling.tools.sim.history.kinds import ARCHIVE, DEFAULT, KEY_BY_KEY, SEARCH, draw_outage, is_aimed
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.migrations import open_slots
 from starling.tools.sim.history.operator import HOSTS_MAX
@@ -36,6 +36,8 @@ _AIMED_SHAPES = ((3, 1), (3, 2), (3, 2), (4, 2), (5, 2), (5, 2))
 """Only with a second replica can a successor acknowledge writes while its predecessor is away."""
 _SMALL_SHAPES = tuple(product((1, 2, 3), (0, 1, 2)))
 """Half of the runs with the defaults have one of these, of which most cannot fail over automatically."""
+_ARCHIVED_SHAPES = ((2, 0), (2, 0), (2, 0), (2, 1), (3, 0), (3, 1))
+"""Most of the CPU time goes to the nodes' gossip, so --archive has few nodes unless --shards is given."""
 
 
 def try_history(
@@ -61,6 +63,8 @@ def _new_state(seed: int, acks: int | None, kinds: frozenset[str], shards: int |
     rng = random.Random(f"history {seed}")
     shapes = _AIMED_SHAPES if is_aimed(seed, kinds) or draw_outage(seed, kinds) else _SHAPES
     drawn, replicas = rng.choice(_SMALL_SHAPES if acks is None and rng.random() < 0.5 else shapes)
+    if ARCHIVE in kinds and not shards:
+        drawn, replicas = rng.choice(_ARCHIVED_SHAPES)
     shards, least = shards or drawn, min(replicas, 1) if acks is None else min(max(acks, 1), 2)
     setup = Setup(Shape(shards, least), seeds=(0, 1, 2), spares=min(shards, 3) * (replicas > least))
     setup.zones, setup.has_hostnames = rng.choice((0, 2, 4, 4)), rng.random() < 0.5

@@ -225,7 +225,9 @@ def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]
     return [((host, port),)]
 
 
-_LIBRARIES = "console client nodes monitoring settings health autopilot migration members"
+_LIBRARIES = (
+    "console client nodes monitoring settings health autopilot migration members archiver bulk.reading"
+)
 _SIMULATED_TOOLS = ("starling.tools.admin.", *(f"starling.tools.lib.{each}." for each in _LIBRARIES.split()))
 
 
