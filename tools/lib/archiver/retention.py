@@ -6,6 +6,7 @@ A round picks the point that stands for the start of the retention, which later 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from operator import attrgetter
 
 from starling.tools.lib.archives import names
@@ -18,7 +19,9 @@ def boundary_at(catalog: Catalog, uptime_ms: int) -> Point | None:
     """Returns the restore point that stands for an uptime. It stays however old it is."""
     for span in catalog.spans():
         if span.first.uptime_ms <= uptime_ms and not span.obstacle:
-            return catalog.last_in(span, attrgetter("uptime_ms"), uptime_ms)
+            point = catalog.last_in(span, attrgetter("uptime_ms"), uptime_ms)
+            # An earlier snapshot may stand in for one that is lost.
+            return replace(point, needs=min(point.needs, point.first))
     return None
 
 

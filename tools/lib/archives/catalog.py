@@ -218,9 +218,14 @@ class Catalog:
                 first, previous = extent.last + 1, result.checksum
 
     def last_in(self, span: Span, clock: Callable[[Point], int], limit: int) -> Point:
-        """Returns the last point of a span up to a time or an uptime. Raises a noted BadObjectError."""
-        if clock(span.last) <= limit:
-            return span.last
+        """Returns the last point of a span up to a time or an uptime, with the snapshots to use.
+
+        Raises a noted BadObjectError.
+        """
+        point = span.last if clock(span.last) <= limit else self._search_point(span, clock, limit)
+        return replace(point, shards=self._usable(point)[0])
+
+    def _search_point(self, span: Span, clock: Callable[[Point], int], limit: int) -> Point:
         low, high = (
             bisect_left(self._firsts, span.first.number + 1),
             bisect_right(self._firsts, span.last.number),
@@ -232,19 +237,21 @@ class Catalog:
                 raise BadObjectError(extent.name)
             return clock(self._summaries[extent].edges[0])
 
-        number = extents[bisect_right(extents, limit, low, high, key=start_of) - 1].last
-        ((extent, whole),) = self.read(number, number)
-        with damage_of(extent.name):
-            points = (each for each in whole.points() if each.run == span.last.run)
-            return max(takewhile(lambda each: clock(each) <= limit, points), key=clock, default=span.first)
+        extent = extents[bisect_right(extents, limit, low, high, key=start_of) - 1]
+        try:
+            with damage_of(extent.name):
+                run = (each for each in self.objects.segments(extent).points() if each.run == span.last.run)
+                return max(takewhile(lambda each: clock(each) <= limit, run), key=clock, default=span.first)
+        except BadObjectError as error:
+            self.note(error)
+            raise
 
     def point_at(self, time_ms: int | None) -> Point:
         """Returns the last restore point up to a time, or the newest one. Raises AdminError."""
         while True:
             span, before = self._span_at(time_ms), self.extents
             try:
-                point = span.last if time_ms is None else self.last_in(span, attrgetter("time_ms"), time_ms)
-                return replace(point, shards=self._usable(point)[0])
+                return self.last_in(span, attrgetter("time_ms"), span.end_ms if time_ms is None else time_ms)
             except BadObjectError:
                 if self.extents == before:
                     raise

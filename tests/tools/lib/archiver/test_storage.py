@@ -11,7 +11,7 @@ from starling.tools.archive.timeline import timeline
 from starling.tools.lib.archiver import merging
 from starling.tools.lib.archives import names
 from starling.tools.lib.archives.catalog import open_catalog
-from starling.tools.lib.archives.objects import Objects
+from starling.tools.lib.archives.objects import Extent, Objects
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.storage.locations import Folder
 from tests.tools.lib.archiver.fakes import START_MS, Memory, World, in_turn, seconds
@@ -197,3 +197,22 @@ def test_segments_of_version_1_are_merged_without_a_change(tmp_path):
     merged_points, merged_pieces = contents(open_catalog(folder))
     assert len(merged_points) < len(points)
     assert (sum(merged_points, []), sum(merged_pieces, [])) == (sum(points, []), sum(pieces, []))  # noqa: RUF017
+
+
+def test_retention_keeps_an_older_snapshot_that_stands_in_for_a_lost_one():
+    world = World().start(keep_ms=40_000)
+    world.run(75)
+    del world.storage[world.storage.named(names.SNAPSHOTS)[1]]
+    world.run(35)
+    assert world.last_write_ms(START_MS + 72_000) == START_MS + 72_000
+
+
+@pytest.mark.usefixtures("small_blocks")
+def test_the_sources_of_a_damaged_merged_object_give_the_same_point():
+    world = World().start()
+    world.run(10)
+    name = world.storage.named(names.MERGED)[-1]
+    first, _ = names.numbers_of(name)
+    time_ms = world.catalog().objects.segments(Extent(first, first, 0, "")).summary.edges[-1].time_ms
+    world.storage.flip(name)
+    assert world.catalog().point_at(time_ms).time_ms == time_ms
