@@ -139,9 +139,12 @@ class Objects:
         return [each for each in found if each.last >= first]
 
     def _extents(self, folder: str, after: int, limit: int | None) -> list[Extent]:
-        listed = self.location.entries(folder, names.digits(after), limit).items()
-        named = ((names.numbers_of(f"{folder}/{name}"), entry) for name, entry in listed)
-        return [Extent(*numbers, *entry) for numbers, entry in named if numbers]
+        found = []
+        for name, entry in self.location.entries(folder, names.digits(after), limit).items():
+            numbers = names.numbers_of(whole := f"{folder}/{name}")
+            if numbers and names.segments_name(*numbers) == whole:
+                found.append(Extent(*numbers, *entry))
+        return found
 
     def newest(self) -> list[Extent]:
         """Returns the last few objects, the newest first. It searches, since there can be millions."""

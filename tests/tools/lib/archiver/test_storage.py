@@ -216,3 +216,14 @@ def test_the_sources_of_a_damaged_merged_object_give_the_same_point():
     time_ms = world.catalog().objects.segments(Extent(first, first, 0, "")).summary.edges[-1].time_ms
     world.storage.flip(name)
     assert world.catalog().point_at(time_ms).time_ms == time_ms
+
+
+@pytest.mark.usefixtures("small_blocks")
+@pytest.mark.parametrize("name", [f"merged/{2:012}", f"log/{2:012}-copy.json", f"log/{2:012}-{3:012}"])
+def test_a_stray_file_stops_neither_merging_nor_retention(name):
+    world = World().start(keep_ms=10_000)
+    world.run(3)
+    world.storage[name] = b"stray"
+    world.run(60)
+    assert_all_right(world)
+    assert seconds(world.catalog())[0] > START_MS + 25_000
