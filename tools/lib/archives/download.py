@@ -99,9 +99,10 @@ class _StreamFile:
         self._start = self._end = snapshot.offset
 
     def write(self, piece: Piece) -> None:
-        if piece.offset != self._end:
+        """A piece beyond the end has writes that a failover has lost, or follows a hole that cut() finds."""
+        if piece.offset <= self._end:
             self.cut(piece.offset)
-        self._end += self._file.write(memoryview(piece.data)[self._end - piece.offset :])
+            self._end += self._file.write(memoryview(piece.data)[self._end - piece.offset :])
 
     def cut(self, offset: int) -> None:
         offset = max(offset, self._start)
