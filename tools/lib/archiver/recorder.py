@@ -245,7 +245,7 @@ class Recorder:
                 if stream.address is None or self._now.monotonic_ms - progress_ms > _SILENCE_MS:
                     del live[address]
             if self._has_much_data():
-                found = _Finding(shards.complete((), {}), "the streams are on their way to a restore point")
+                found = _Finding(shards.as_stale(), "the streams are on their way to a restore point")
                 self._add(found, frozenset(), is_due=True)
             yield
         return live

@@ -77,9 +77,12 @@ class Shards:
             address: each for address, each in streams.items() if each.received < live[address].state.offset
         }
 
+    def as_stale(self) -> list[ShardPoint]:
+        return [each.as_stale() for each in self.streams.values() if each.received >= 0]
+
     def complete(self, live: Collection[ShardPoint], members: Mapping[str, Member]) -> list[ShardPoint]:
         """Returns the live shards with their snapshots, and the other streams as stale ones."""
-        shards = {name: each.as_stale() for name, each in self.streams.items() if each.received >= 0}
+        shards = {each.stream: each for each in self.as_stale()}
         shards |= {each.stream: self.streams[each.stream].reach(each) for each in live}
         stale = [each for each in shards.values() if each.is_stale]
         shares = owners([*shards.values()]) if stale else []

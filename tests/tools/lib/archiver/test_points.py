@@ -3,6 +3,7 @@
 import pytest
 
 from starling.tools.archive.timeline import timeline
+from starling.tools.lib.archiver import recorder
 from starling.tools.lib.archiver.clock import SETTLE_MS
 from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.errors import AdminError
@@ -131,3 +132,17 @@ def test_a_time_outside_the_points_is_refused_with_the_nearest_ones(world):
             world.catalog().point_at(time_ms)
     assert kinds(world) == ["restorable", "gap", "restorable"]
     assert timeline(world.catalog(), world.time_ms + 120_000)[-1]["kind"] == "gap"
+
+
+def test_a_primary_without_slots_outlasts_a_long_catch_up(monkeypatch):
+    monkeypatch.setattr(recorder, "_POINT_BYTES", 1000)
+    world = World(2)
+    full, empty = world.nodes
+    full.state.slots, empty.state.slots = [[0, 16383]], []
+    world.start().run(5)
+    world.time_ms += 120_000
+    full.write(b"SET", b"large", bytes(2000))
+    full.state.offset += 1  # The rest is on its way.
+    world.start().run(1, writes=False)
+    world.run(5)
+    assert world.last_write_ms() == world.time_ms
