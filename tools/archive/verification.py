@@ -29,11 +29,11 @@ def find_faults(catalog: Catalog) -> list[str]:
                 for chunk in catalog.objects.snapshot_chunks(each):
                     stage.bytes += len(chunk)
     for name in {each.last.shared for each in spans} - {""}:
-        try:
+        with _noting(catalog):
             catalog.objects.shared(name)
-        except BadObjectError as error:
-            faults.append(str(error))
     spans = catalog.spans()  # Some may have expired meanwhile.
+    for name in filter(None, (each.last.shared for each in spans)):
+        faults.append(catalog.bad.get(name, "") if name in catalog.files else str(BadObjectError(name)))
     faults += [catalog.snapshot_fault(each) for span in spans for each in span.last.snapshots]
     faults = [*filter(None, dict.fromkeys([*faults, *(each.obstacle for each in spans)]))]
     if faults:
@@ -43,11 +43,18 @@ def find_faults(catalog: Catalog) -> list[str]:
 
 
 def age_fault(catalog: Catalog, now_ms: int, age_ms_max: int) -> str:
-    end_ms = next((each.end_ms for each in catalog.spans() if not each.obstacle), now_ms)
-    if now_ms - end_ms <= age_ms_max:
+    """An archiver that cannot reach a shard goes on taking points, which have that shard's old data."""
+    if (span := next((each for each in catalog.spans() if not each.obstacle), None)) is None:
+        return ""
+    stale = (each.shard for each in choose_shares(span.last.shards) if each.shard.is_stale)
+    time_ms, text = min(
+        [(span.end_ms, "the newest restore point is from")]
+        + [(each.read_ms, f"the primary {each.address} has not answered since") for each in stale]
+    )
+    if now_ms - time_ms <= age_ms_max:
         return ""
     return (
-        f"the newest restore point is from {show_time(end_ms)}, more than {show_duration(age_ms_max)} ago. "
+        f"{text} {show_time(time_ms)}, more than {show_duration(age_ms_max)} ago. "
         "Check the archiver, or pass `--max-age off` if you have retired it"
     )
 
@@ -86,7 +93,9 @@ def _replay(catalog: Catalog, shard: ShardPoint, point: Point) -> str:
     if earlier is None or later is None or catalog.obstacle(earlier, point.number):
         return ""
     at_later = replace(shard, state=replace(shard.state, offset=later.offset))
-    digests = {_digest(catalog, replace(at_later, snapshot=each), point) for each in (earlier, later)}
+    digests = {_digest(catalog, at_later, point)}
+    with _noting(catalog):  # It may have expired meanwhile.
+        digests.add(_digest(catalog, replace(at_later, snapshot=earlier), point))
     return f"{earlier.name} and its stream differ from {later.name}" if len(digests) > 1 else ""
 
 
