@@ -223,7 +223,7 @@ class Catalog:
         Raises a noted BadObjectError.
         """
         point = span.last if clock(span.last) <= limit else self._search_point(span, clock, limit)
-        return replace(point, shards=self._usable(point)[0])
+        return point if point.problem else replace(point, shards=self._usable(point)[0])
 
     def _search_point(self, span: Span, clock: Callable[[Point], int], limit: int) -> Point:
         low, high = (
@@ -251,10 +251,14 @@ class Catalog:
         while True:
             span, before = self._span_at(time_ms), self.extents
             try:
-                return self.last_in(span, attrgetter("time_ms"), span.end_ms if time_ms is None else time_ms)
+                point = self.last_in(span, attrgetter("time_ms"), span.end_ms if time_ms is None else time_ms)
+                break
             except BadObjectError:
                 if self.extents == before:
                     raise
+        if point.problem:  # A run of version 1 can have both kinds of points.
+            raise AdminError(f"{show_time(point.time_ms)} cannot be restored: {point.problem}")
+        return point
 
     def _span_at(self, time_ms: int | None) -> Span:
         spans = self.spans()
