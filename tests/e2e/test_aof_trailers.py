@@ -18,6 +18,8 @@ from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
+SECRET = "a-secret-of-16-characters"
+"""Release 1.4 cannot use a bus that was closed without one."""
 AOF = ("--appendonly", "yes", "--appendfsync", "no")
 OK = b"+OK\r\n"
 WRITES = 1000
@@ -93,7 +95,12 @@ def increase(cluster, port, times):
 @pytest.mark.ci_cases(1)
 def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, acks, fsync):
     """It must elect a copy with the last write, and serve the stopped replica from the runs in its AOF."""
-    options = {"cluster-write-acks": acks, "appendonly": "yes", "appendfsync": fsync}
+    options = {
+        "cluster-write-acks": acks,
+        "appendonly": "yes",
+        "appendfsync": fsync,
+        "cluster-secret": SECRET,
+    }
     with UnshardedCluster(tmp_path, **options) as cluster:
         primary, (stopped, other) = cluster.wait_for_roles()
         folders = [cluster.node_dir(port).folder for port in cluster.ports]
@@ -116,7 +123,7 @@ def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, ack
 
 
 def test_a_replica_returns_to_the_latest_release_with_a_partial_resync(launch):
-    primary, replica = shard(launch, 1)
+    primary, replica = shard(launch, 1, "--cluster-secret", SECRET)
     primary.run(*["INCR n", "WAIT 1 0"] * 40)
     until("the replica's run", lambda: is_in_run(replica.folder))
     replica.kill()

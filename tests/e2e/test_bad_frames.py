@@ -58,8 +58,10 @@ def seen(cluster: Cluster) -> list[object]:
     ]
 
 
-def refused(cluster: Cluster, kind: str) -> int:
-    return sum(int(cluster_info(node.admin)[f"cluster_stats_frames_{kind}"]) for node in cluster.nodes)
+def refused(cluster: Cluster) -> int:
+    return sum(
+        int(cluster_info(node.admin)["cluster_stats_frames_unauthenticated"]) for node in cluster.nodes
+    )
 
 
 def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
@@ -71,16 +73,10 @@ def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
     return saved(folder / "recording")
 
 
-@pytest.mark.parametrize(
-    ("options", "kind"),
-    [
-        ({}, "unauthenticated" if USES_TLS else "malformed"),
-        ({"cluster-secret": "0123456789abcdef"}, "unauthenticated"),
-    ],
-)
+@pytest.mark.parametrize("options", [{}, {"cluster-secret": "0123456789abcdef"}], ids=["keys", "secret"])
 @pytest.mark.timeout(300 + FRAMES // 100)
 def test_bad_frames_change_no_view_and_stop_no_node(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: dict[str, str], kind: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: dict[str, str]
 ) -> None:
     monkeypatch.setattr(Network, "program", "tests.support.recorder")
     # A long node timeout, because a failover on a busy machine would also change the views.
@@ -98,9 +94,7 @@ def test_bad_frames_change_no_view_and_stop_no_node(
         assert len(links) > 4
 
         def wait_until_read(count: int) -> None:
-            # Without a secret or TLS, some of the frames are still valid.
-            expected = count // 2 if kind == "malformed" else count
-            until("the frames to be refused", lambda: refused(cluster, kind) >= expected)
+            until("the frames to be refused", lambda: refused(cluster) >= count)
 
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
             for count in range(FRAMES):

@@ -60,7 +60,10 @@ def make_history(cluster):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("kind", "shape"),
-    [(MixedUnshardedCluster, {}), (MixedSeededCluster, {"nodes": 3, "cluster-replicas": "0"})],
+    [
+        (MixedUnshardedCluster, {"cluster-secret": "s" * 16}),
+        (MixedSeededCluster, {"nodes": 3, "cluster-replicas": "0"}),
+    ],
     ids=["unsharded", "sharded"],
 )
 @pytest.mark.ci_cases(1)
@@ -93,6 +96,8 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
 
+        if "cluster-secret" not in shape:
+            return  # The bus has closed for release 1.4.
         # After a return, release 1.4 must not take the values of a rewrite for edits.
         port = cluster.ports[1]
         for password in ("retired", "current"):
