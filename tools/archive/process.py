@@ -11,6 +11,7 @@ from functools import partial
 from threading import Event, Thread
 from typing import Any
 
+from starling.cluster.node.os.system import c_function
 from starling.tools.lib.archiver.connections import Connections
 from starling.tools.lib.archiver.outside import Now
 from starling.tools.lib.archiver.starting import Host, Settings, start_recorder
@@ -23,10 +24,12 @@ from starling.tools.lib.nodes.layout import Nodes
 
 _TICK_S = 0.02
 _SPOOL = "the segments that wait for the storage"
+_M_MMAP_THRESHOLD, _LARGE_BYTES = -3, 1 << 20
 
 
 def record(nodes: Nodes, settings: Settings, should_stop: Callable[[], bool]) -> None:
     """Raises AdminError, or OSError for the storage at the start."""
+    unmap_large_buffers()
     now, changed = Now(), Event()
     connections = Connections(nodes, partial(_spawn, changed), partial(secrets.token_hex, 6), say)
     with temporary_space(_SPOOL):
@@ -39,6 +42,12 @@ def record(nodes: Nodes, settings: Settings, should_stop: Callable[[], bool]) ->
             recorder.is_stopping = should_stop()
             recorder.tick()
             changed.wait(_TICK_S)
+
+
+def unmap_large_buffers() -> None:
+    """By default glibc keeps freed segments in the arena of each thread, which doubles the resident size."""
+    if (mallopt := c_function("mallopt")) is not None:
+        mallopt(_M_MMAP_THRESHOLD, _LARGE_BYTES)
 
 
 def _read_clocks(now: Now) -> None:
