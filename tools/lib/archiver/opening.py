@@ -137,6 +137,7 @@ def _retention_ms(
         )
     if keep_ms != remembered_ms:
         objects.set_keep_ms(keep_ms)
+        say(f"From now on, the archive keeps its restore points for {show_duration(keep_ms)}.")
     return keep_ms
 
 

@@ -163,6 +163,7 @@ def test_only_a_separate_step_shortens_the_retention(later_ms, capsys):
     world.run(30)
     world.start(keep_ms=later_ms).run(30)
     assert seconds(world.catalog())[0] < START_MS + 5000
+    assert world.logged("keeps its restore points for 30d")
     assert world.logged("keeps 30d, and not the 6s of --keep") == bool(later_ms)
     with pytest.raises(AdminError):
         set_retention(world.catalog(), 6000, yes=False)
