@@ -38,7 +38,7 @@ class NodeState:
     """A node between two requests. It travels as a JSON object, whose readers skip unknown members."""
 
     is_primary: bool
-    """It is false while the node has no data to archive, as during a load."""
+    """It is false while the node has no current data to archive, as during a load or a partition."""
     replication_id: str
     offset: int
     earlier_id: str = ""

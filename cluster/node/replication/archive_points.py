@@ -69,6 +69,8 @@ def _replay_settings(server: Server) -> dict[str, str]:
 
 
 def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:
+    # A primary that is cut off may have been replaced, so its data must not count as current.
+    state.is_primary &= core.voters.can_reach_majority() or not core.voters.ids
     state.node_id, state.cluster_id = core.me.node_id, core.management.cluster_id
     state.config_epoch, state.shared_version = core.me.config_epoch, core.shared.store.stamp.version
     state.slots = [list(each) for each in slotset.to_ranges(core.me.owned)]

@@ -9,7 +9,7 @@ from tests.cluster.node.endpoints import Raw, encoded
 from tests.cluster.node.replication.pairs import caught_up, start_replica
 from tests.cluster.node.replication.shard import KEY, Shard
 from tests.cluster.node.replication.unsharded import running
-from tests.cluster.node.simulated import info_fields, is_error, standalone
+from tests.cluster.node.simulated import formed_cluster, info_fields, is_error, standalone
 
 
 class Archiver(Raw):
@@ -24,6 +24,18 @@ class Archiver(Raw):
 
 def point(host, lag_ms=0):
     return NodeState.decode(host.call("REPLCONF", "archive-point", str(lag_ms)))
+
+
+@pytest.mark.slow
+def test_a_primary_without_a_majority_offers_no_current_data():
+    cluster = formed_cluster(3, primaries=3, cluster_node_timeout="1000")
+    first, *others = cluster.hosts
+    assert point(first).is_primary
+    for each in others:
+        each.crash()
+    cluster.until(lambda: not first.core.is_ok, 5000)
+    cluster.run(2000)
+    assert not point(first).is_primary
 
 
 def test_the_stream_starts_without_a_snapshot_and_reaches_each_point():
