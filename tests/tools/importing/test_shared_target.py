@@ -111,5 +111,6 @@ def test_restored_users_do_not_lock_out_the_archiver(starling, archiver, tmp_pat
         starling("acl", "setuser", where, "archiver", "resetpass", ">current")
         archiver(node.port, "--user", "archiver", "-a", "current")
         await_archiver(target)
-        starling("restore", where, tmp_path / "backup", "--yes", "--with-settings")
+        output = starling("restore", where, tmp_path / "backup", "--yes", "--with-settings")
+        assert "user archiver will be supplemented by the backup's, even if you have retired" in output
         assert node.admin.pipeline([("AUTH", "archiver", "current"), ("AUTH", "default", "")])[0] == b"OK"

@@ -54,9 +54,11 @@ def login_warnings(entries: Entries, held: Mapping[str, str], advice: str = "") 
         if is_enabled(rules) != is_enabled(current):
             effect = "{} will be turned on" if is_enabled(rules) else "{} will no longer be able to log in"
             effects[effect].append(title(USER, name))
-        if rules and not passwords(current) <= passwords(rules):
+        if rules and passwords(rules) != passwords(current):
             if not is_open(current):
-                effects["the target's current passwords of {} will be replaced" + advice].append(
+                is_added = set() < passwords(current) < passwords(rules)
+                change = "supplemented" if is_added else "replaced"
+                effects["the target's current passwords of {} will be " + change + advice].append(
                     title(USER, name)
                 )
             elif is_enabled(rules):
