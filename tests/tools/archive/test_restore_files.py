@@ -8,6 +8,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.archives import replay
 from starling.tools.lib.archives.download import BASE, STREAM
 from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import ALL_SLOTS
 from tests.tools.backup.helpers import write_rdb
 
@@ -37,6 +38,15 @@ def test_a_snapshot_without_later_writes_needs_no_node(tmp_path, monkeypatch):
     monkeypatch.delattr(replay, "replayed")
     share = downloaded(tmp_path, "a", [(0, b"k", b"old")], IDLE)
     assert contents(replay.restore_files([share], tmp_path)) == {(0, b"k", b"old", 0)}
+
+
+def test_a_snapshot_that_was_damaged_before_its_upload_is_refused(tmp_path):
+    share = downloaded(tmp_path, "a", [(0, b"k", b"right")], IDLE)
+    base = tmp_path / "a" / "aof" / BASE
+    base.write_bytes(base.read_bytes().replace(b"right", b"wrong"))
+    (file,) = replay.restore_files([share], tmp_path)
+    with pytest.raises(AdminError, match="wrong RDB checksum"):
+        file.check()
 
 
 def test_the_first_version_of_a_library_counts(tmp_path):

@@ -46,7 +46,6 @@ def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[byte
             rdb,
             owned=share.slots,
             skipped_libraries={code for name, code in libraries.items() if name in names},
-            is_checked=is_snapshot,
         )
         names.update(libraries)
     for share in shares:

@@ -43,8 +43,6 @@ class InputFile:
     """The keys to leave out, in any database."""
     skipped_libraries: Container[bytes] = ()
     """The code of the function libraries to leave out."""
-    is_checked: bool = False
-    """Whether its checksum has just been verified, during its download."""
 
     @property
     def slots(self) -> frozenset[int]:
@@ -82,8 +80,7 @@ class InputFile:
         """Raises AdminError if the file's size or checksums are wrong."""
         path, entry = self.rdb.path, self.entry
         if entry is None:
-            if not self.is_checked:
-                self.rdb.check()
+            self.rdb.check()
         elif self.rdb.size != entry.bytes:
             raise AdminError(f"{path} is damaged: it has {self.rdb.size} bytes instead of {entry.bytes}")
         elif self.rdb.checked_sha256() != entry.sha256:
