@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from starling.cluster.server.server import Server
 from starling.cluster.spec.command import COMMANDS, CommandSpec
-from starling.protocol.rdb import versions
 
 
 class Renames:
@@ -33,16 +32,12 @@ class Renames:
         # A replica's AOF must have the bytes of the stream.
         if built_in is None or self._server.replication.primary is not None:
             return rewritten
-        if name in self._taken or self._has_redis_replica():
+        if name in self._taken or self._server.primary_side.has_had_redis_replica:
             self.aliases[name] = built_in
             return rewritten
         # A handler's own commands already have built-in names, even if one is spelled like the request.
         commands = [argv] if rewritten is None else rewritten
         return [[built_in.upper(), *each[1:]] if each[0] is sent else each for each in commands]
-
-    def _has_redis_replica(self) -> bool:
-        replicas = self._server.primary_side.replicas
-        return any(not each.node_id and each.rdb_version != versions.STARLING for each in replicas)
 
 
 def _only_reads(spec: CommandSpec) -> bool:

@@ -13,6 +13,7 @@ from starling.cluster.spec.options import ServerOptions
 from starling.protocol.history import FIRST_TOKEN, NO_TOKEN, Offer
 from starling.protocol.position import Position
 from starling.protocol.psync import Continue, FullResync
+from starling.protocol.rdb import versions
 
 NO_FAILOVER, WAITING_FOR_SYNC, FAILING_OVER = "no-failover", "waiting-for-sync", "failover-in-progress"
 
@@ -48,6 +49,8 @@ class PrimarySide:
         """Those that count as replicas: all but archivers and clients that only fetch a snapshot."""
         self.is_archive_only = False
         """Whether the backlog would not exist without archivers, so that Pub/Sub messages stay out of it."""
+        self.has_had_redis_replica = False
+        """Such a replica may return, and ask for the writes that it has missed."""
         self.archive = ArchiveReport(options)
         self.waiters: list[AckWaiter] = []
         self.failover_state = NO_FAILOVER
@@ -73,6 +76,7 @@ class PrimarySide:
         if not (replica.archive_id or replica.rdb_only):
             self.is_archive_only, self._unused_since_ms = False, None
             self.replicas.append(replica)
+            self.has_had_redis_replica |= not replica.node_id and replica.rdb_version != versions.STARLING
 
     def detach(self, replica: Replica) -> None:
         self.links.remove(replica)

@@ -94,6 +94,13 @@ def test_a_redis_replica_gets_the_new_name():
     assert encoded("up a") in replica.take(2000)
     state = NodeState.decode(host.call("REPLCONF", "archive-point", "none"))
     assert decode_aliases(state.settings[ALIASES_DIRECTIVE]) == {b"up": b"incr"}
+    # A write that it misses must wait in the backlog under the same name.
+    replica.close()
+    shard.run(100)
+    host.call("up", "missed")
+    returned = Raw(shard, host)
+    data = returned.send("REPLCONF capa psync2", f"PSYNC {state.replication_id} {state.offset + 1}")
+    assert encoded("up missed") in data + returned.take(2000)
 
 
 def test_an_old_aof_with_a_new_name_loads():
