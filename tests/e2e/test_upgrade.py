@@ -103,7 +103,8 @@ def test_a_node_of_this_release_can_be_added_before_the_bus_has_closed(cluster, 
         pytest.skip("a bus with TLS is never open")
     new = launch(STARLING, "--cluster-enabled", "yes")
     assert "joined as a primary" in cluster.starling("add-node", new.address, cluster.address)
-    assert cluster.info(cluster.port)["cluster_known_nodes"] == "4"
+    # Both sides send CLUSTER MEET, so a handshake can be listed beside the member for a while.
+    until("four members", lambda: cluster.info(cluster.port)["cluster_known_nodes"] == "4")
 
 
 @pytest.mark.timeout(900)
