@@ -44,10 +44,10 @@ class _Connection(Client):
     is_last_pipeline = False
     """Whether to half-close before reading the replies, as `nc -N` does. All of them must still arrive."""
 
-    def _reply(self, connection: socket.socket) -> Any:
+    def _replies(self, connection: socket.socket, count: int) -> list[Any]:
         if self.is_last_pipeline:
             connection.shutdown(socket.SHUT_WR)
-        return super()._reply(connection)
+        return super()._replies(connection, count)
 
 
 class PlainClient(HistoryClient):
