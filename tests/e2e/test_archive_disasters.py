@@ -119,3 +119,16 @@ def test_the_keys_of_a_forgotten_shard_do_not_return_after_addslots(tmp_path):
         next_point(archive)
     assert restored(archive) == kept | {rewritten: b"new"}
     assert restored(archive, "--at", show_time(before.time_ms)) == OLD
+
+
+def test_the_only_survivor_of_a_cluster_gets_the_slots_of_the_forgotten_shards(tmp_path):
+    with archived(tmp_path, "200ms") as (cluster, archive):
+        owner, *dead = sorted(cluster.primaries(), key=lambda each: each.epoch)
+        client = cluster.client(owner.address[1])
+        for each in dead:
+            cluster.kill(each.address[1])
+        next_point(archive, bool)
+        client.call_all([("CLUSTER", "FORGET", each.id) for each in dead])
+        client.call("CLUSTER", "ADDSLOTS", *dead[0].slots, *dead[1].slots)
+        next_point(archive)
+    assert restored(archive) == {key: value for key, value in OLD.items() if key_slot(key) in owner.slots}

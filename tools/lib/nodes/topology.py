@@ -246,7 +246,7 @@ class Cluster:
                 reason = f": {error}"
                 continue
             # A node that was reset or lost its files knows only itself, and would show all slots uncovered.
-            if first[0].id in ids and (len(first) > 1 or len(ids) == 1):
+            if first[0].id in ids and (len(first) > 1 or len(ids) == 1 or first[0].slots == ALL_SLOTS):
                 with suppress(UnreachableError):
                     self._load_from(first)
                     return
