@@ -1,5 +1,6 @@
 """The temporary node replays a stream as its source did, whatever the source's configuration."""
 
+import socket
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,6 +18,7 @@ from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.bulk.reading.inputs import Inputs
 from starling.tools.lib.errors import AdminError
 from tests.support.oracle import to_argv
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e
 
@@ -58,6 +60,21 @@ def test_renamed_and_custom_commands(archiver, restored, tmp_path):
         for key in ("list", "text", "other", "limit", "jobs"):
             assert target.dump(key) == client.dump(key) is not None
         assert target.hgetall("lease") == client.hgetall("lease") != {}
+
+
+def test_a_new_name_that_a_restart_has_forgotten(archiver, restored, tmp_path):
+    (config := tmp_path / "more.conf").write_text("rename-command RPUSH push\n")
+    with Server(include=str(config), appendonly="yes") as source:
+        running = archiver(source.port)
+        running.mark(tick := lambda: source.client().incr("tick"))
+        with socket.create_connection(("127.0.0.1", source.port)) as redis_replica:
+            redis_replica.sendall(b"PSYNC ? -1\r\n")
+            until("the replica", lambda: source.client().info("replication")["connected_slaves"])
+        source.client().execute_command("push", "list", "a")
+        running.mark(tick)
+        source.restart()
+        running.mark(tick)
+        assert restored(running).lrange("list", 0, -1) == [b"a"]
 
 
 def test_hyperloglogs_keep_the_encoding_of_their_source(archiver, restored):

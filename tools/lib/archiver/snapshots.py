@@ -1,7 +1,8 @@
 """Decides when to take a snapshot, and from which node. It takes one at a time.
 
 A snapshot is due in these cases:
-- A stream has none: it is new, or an object of its newest point is lost.
+- A stream has none: it is new, an object of its newest point is lost, or its primary no longer reports a name
+  from `rename-command` that the stream may contain.
 - The last one is a day old, or as old as the retention.
 - The writes since the last one exceed both its size and 1 GB.
 """

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from starling.protocol import slot_records
-from starling.protocol.archiving import NodeState
+from starling.protocol.archiving import ALIASES_DIRECTIVE, NodeState
 from starling.tools.lib.archiver.context import Context, failure_of
 from starling.tools.lib.archiver.outside import Feed
 from starling.tools.lib.archives.points import ShardPoint, Snapshot
@@ -135,6 +135,9 @@ class Stream:
             self._flushes += max(0, state.flushes - counted.flushes)
             self._deletions += max(0, state.deletions - counted.deletions)
         self._counted = state
+        # After a restart or failover, a replay would not know the names that the earlier writes have.
+        if not _aliases(self.last.state) <= _aliases(state):
+            self.snapshot = self.earlier = self.offered = None
         if self.offered is not None and self.offered.offset <= state.offset:
             self.snapshot, self.earlier, self.offered = self.offered, self.snapshot, None
         self._changes = [each for each in self._changes if each >= state.offset]
@@ -170,3 +173,7 @@ class Stream:
         )
         self._buffer, self.stored, self._flushes, self._deletions = bytearray(), self.received, 0, 0
         return recorded, piece
+
+
+def _aliases(state: NodeState) -> set[str]:
+    return {*state.settings.get(ALIASES_DIRECTIVE, "").split(",")} - {""}
