@@ -374,7 +374,7 @@ class Directives:
     """A Python file with custom commands and functions. See docs/extending.md."""
     rename_command = Lines(2, 2)
     """Rename a command. An empty new name disables it. Replicas and the AOF get the built-in name, except
-    while a Redis server is a replica, or if another command has taken that name."""
+    once a Redis server has been a replica, or if another command has taken that name."""
     archive_replay = Boolean(default=False, hidden=True, immutable=True)
     """Internal: this is the temporary node of a restore. It treats the search indexes of a sharded cluster as
     a shard does, and `DEBUG DIGEST` ignores the encoding and the cached count of HyperLogLogs."""
