@@ -40,10 +40,15 @@ class Clock:
         return self._now.monotonic_ms + self._uptime_offset_ms
 
     def compare(self, clocks_ms: Sequence[int], sent_ms: int) -> None:
-        """Takes the clocks that nodes have read since `sent_ms`. One that fits our own counts as equal."""
+        """Takes the clocks that nodes have read since `sent_ms`. One that fits our own counts as equal.
+
+        Any other counts as read at once. A later moment could date a point before some of its writes.
+        """
         now, known = self._now, self._offset_ms
         own = now.wall_ms - now.monotonic_ms
-        node_offsets_ms = [min(max(own, each - now.monotonic_ms), each - sent_ms) for each in clocks_ms]
+        node_offsets_ms = [
+            own if each - now.monotonic_ms <= own <= each - sent_ms else each - sent_ms for each in clocks_ms
+        ]
         votes = [own, *node_offsets_ms, *([] if known is None else [known])]
         best = median_high(votes)
         if known is None:

@@ -4,7 +4,8 @@ import pytest
 
 from starling.tools.archive.timeline import timeline
 from starling.tools.lib.archiver import recorder
-from starling.tools.lib.archiver.clock import SETTLE_MS
+from starling.tools.lib.archiver.clock import SETTLE_MS, Clock
+from starling.tools.lib.archiver.outside import Now
 from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.errors import AdminError
 from tests.tools.lib.archiver.fakes import START_MS, World
@@ -146,3 +147,11 @@ def test_a_primary_without_slots_outlasts_a_long_catch_up(monkeypatch):
     world.start().run(1, writes=False)
     world.run(5)
     assert world.last_write_ms() == world.time_ms
+
+
+@pytest.mark.parametrize("skew_ms", [-3000, 3000])
+def test_a_wrong_clock_dates_no_point_before_its_writes(skew_ms):
+    sent_ms, read_ms, now_ms = 100, 101, 120
+    clock = Clock(Now(now_ms, START_MS + now_ms + skew_ms), None)
+    clock.compare([START_MS + read_ms] * 3, sent_ms)
+    assert 0 <= clock.next_time_ms() - (START_MS + now_ms) <= read_ms - sent_ms
