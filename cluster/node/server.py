@@ -157,6 +157,7 @@ class ServerNode:
             if self.options.enable_debug_command == "no":
                 raise StartError("debug-clock-offset-ms needs enable-debug-command")
             self.engine_host.set_clock_offset(self.options.debug_clock_offset_ms)
+        self.server.active_expiry = not self.options.archive_replay
 
     def _build_server(self) -> Server:
         is_sharded = self.options.cluster_enabled and not self.options.cluster_unsharded

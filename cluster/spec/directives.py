@@ -377,7 +377,8 @@ class Directives:
     once a Redis server has been a replica, or if another command has taken that name."""
     archive_replay = Boolean(default=False, hidden=True, immutable=True)
     """Internal: this is the temporary node of a restore. It treats the search indexes of a sharded cluster as
-    a shard does, and `DEBUG DIGEST` ignores the encoding and the cached count of HyperLogLogs."""
+    a shard does, keeps expired keys, and can set its clock back. `DEBUG DIGEST` ignores the encoding and the
+    cached count of HyperLogLogs."""
     archive_replay_aliases = Text(hidden=True, immutable=True)
     """Internal: the names from `rename-command` in the stream that a restore's temporary node replays."""
 

@@ -100,9 +100,7 @@ def _replay(catalog: Catalog, shard: ShardPoint, point: Point) -> str:
 
 
 def _digest(catalog: Catalog, shard: ShardPoint, point: Point) -> object:
-    """The node's clock is set far back, so that no key expires meanwhile."""
-    options = "--enable-debug-command", "yes", "--debug-clock-offset-ms", str(-(10**12))
     with tempfile.TemporaryDirectory(prefix="starling-") as folder:
         download(catalog, [shard], point, Path(folder))
-        with replayed(Path(folder), shard, *options) as client:
+        with replayed(Path(folder), shard) as client:
             return client.execute_command("DEBUG", "DIGEST")  # type: ignore[no-untyped-call]

@@ -17,8 +17,9 @@ from starling.protocol.resp.types import OK, Reply
 
 
 def clock_offset(ctx: Context, args: Sequence[bytes]) -> Reply:
-    error = f"ERR The offset must be from 0 to {CLOCK_OFFSET_MAX_MS} milliseconds"
-    offset_ms = integer_between(args[0], 0, CLOCK_OFFSET_MAX_MS, error)
+    least_ms = -CLOCK_OFFSET_MAX_MS // 10 if ctx.server.options.archive_replay else 0
+    error = f"ERR The offset must be from {least_ms} to {CLOCK_OFFSET_MAX_MS} milliseconds"
+    offset_ms = integer_between(args[0], least_ms, CLOCK_OFFSET_MAX_MS, error)
     # No time may pass within a transaction.
     ctx.server.runner.after_request(partial(_move_clock, ctx.server, offset_ms))
     return OK

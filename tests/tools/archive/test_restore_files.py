@@ -72,3 +72,18 @@ def test_only_the_matching_keys_of_each_database_are_saved(tmp_path):
     share = downloaded(tmp_path, "a", keys, commands)
     files = replay.restore_files([share], tmp_path, [b"c*", b"cart"])
     assert contents(files) == {(0, b"cart", b"0", far_ms), (3, b"cart", b"3", 0)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("patterns", [[], [b"s*"]])
+def test_what_has_expired_since_the_point_is_kept(tmp_path, patterns):
+    past_ms = 1_700_000_000_000
+    commands = [
+        f"SET session 1 PXAT {past_ms}",
+        "HSET settings a 1",
+        f"HPEXPIREAT settings {past_ms} FIELDS 1 a",
+    ]
+    files = replay.restore_files([downloaded(tmp_path, "a", [], commands)], tmp_path, patterns)
+    found = {key.key: key for _, key in Inputs(files, None).all_keys()}
+    assert found[b"session"].expire_ms == past_ms
+    assert found[b"settings"].record.expiries == {b"a": past_ms}

@@ -31,7 +31,8 @@ _MOVED_KEYS_MAX = 10_000
 def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[bytes] = ()) -> list[InputFile]:
     """Takes what download() has written. It needs the memory of one shard at a time.
 
-    With `patterns`, the files may lack the keys that match none of them.
+    The files have the keys and hash fields that have expired since the point. With `patterns`, they may lack
+    the keys that match none of them.
     """
     files: dict[str, InputFile] = {}
     names: set[str] = set()

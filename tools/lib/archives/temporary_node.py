@@ -35,12 +35,16 @@ _SOCKET_FOLDER_BYTES_MAX = 80
 
 @contextmanager
 def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.Redis]:
-    """Yields a connection to a node that has loaded what download() has written for a shard."""
+    """Yields a connection to a node that has loaded what download() has written for a shard.
+
+    It has the keys that have expired since, because its clock is set far back after the load.
+    """
     folder /= shard.stream
     arguments = (
         f"--port 0 --appendonly yes --appenddirname aof --appendfilename node.aof "
         f"--auto-aof-rewrite-percentage 0 --databases {int(shard.state.databases)} --logfile node.log "
-        f"--proto-max-bulk-len {1 << 40} --rdbcompression no --appendfsync everysec --archive-replay yes"
+        f"--proto-max-bulk-len {1 << 40} --rdbcompression no --appendfsync everysec --archive-replay yes "
+        "--enable-debug-command yes"
     )
     command = [*NODE_COMMAND, *arguments.split(), "--save", "", *_settings(shard), *options, "--unixsocket"]
     short = folder if len(bytes(folder)) < _SOCKET_FOLDER_BYTES_MAX else "/tmp"
@@ -60,6 +64,7 @@ def replayed(folder: Path, shard: ShardPoint, *options: str) -> Iterator[redis.R
     ):
         try:
             _await_load(node, client, folder, shard)
+            client.execute_command("DEBUG", "CLOCK-OFFSET", -(10**12))  # type: ignore[no-untyped-call]
             yield client
         except redis.RedisError as error:
             raise AdminError(
