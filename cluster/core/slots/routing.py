@@ -48,6 +48,8 @@ class Router:
         redirect.
         """
         me, slot_map = self._members.me, self._slot_map
+        if asking and slot_map.is_restoring(slot):
+            return None
         owner = slot_map.owners[slot]
         if owner is None:
             return UNBOUND

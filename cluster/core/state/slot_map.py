@@ -87,6 +87,13 @@ class SlotMap:
         _mark(self.reading, self._read, read)
         self._served, self._read = served, read
 
+    def is_restoring(self, slot: int) -> bool:
+        """Whether this node imports the slot from itself, which is how a tool refills a lost shard's slot.
+
+        No node redirects clients to such a slot, so it can take keys even while the cluster is down.
+        """
+        return self.importing.get(slot) == self._me.node_id
+
     def wait_for_replicas(self) -> None:
         self.waits_for_replicas = True
 

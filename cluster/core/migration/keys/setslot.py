@@ -105,11 +105,11 @@ class SetslotCommands:
             self._slot_map.marks.close(migrating=(slot,))
         if target is not self._me:
             self._slot_map.marks.drop_accepted(1 << slot)
-        if target is self._me and slot in self._slot_map.importing and self._env.settings.write_acks:
+        imported = slot in self._slot_map.importing and not self._slot_map.is_restoring(slot)
+        if target is self._me and imported and self._env.settings.write_acks:
             self._slots.accept(1 << slot)
             return
         if target is self._me:
-            imported = slot in self._slot_map.importing
             self._slot_map.marks.close(importing=(slot,))
             if imported and self._config_epoch.take_greatest():
                 self._outbox.trace(
@@ -145,12 +145,12 @@ class SetslotCommands:
         hidden = slots_of((*slot_map.own_migrations.values(), *slot_map.replicated_migrations.values()))
         for slot in slotset.to_slots(slotset.without(slotset.from_slots(command.slots), hidden)):
             owner = slot_map.owners[slot]
-            if owner is None:
+            if owner is None and not slot_map.is_restoring(slot):  # A restored slot may be half filled.
                 unassigned.append(slot)
                 self._outbox.trace(
                     "warning", f"I have keys for unassigned slot {slot}. Taking responsibility for it."
                 )
-            elif owner is not self._me and slot not in slot_map.importing:
+            elif owner is not None and owner is not self._me and slot not in slot_map.importing:
                 slot_map.marks.set_importing((slot,), owner.node_id)
                 self._outbox.trace(
                     "warning",

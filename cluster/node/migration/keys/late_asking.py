@@ -49,7 +49,7 @@ class LateAsking:
         """Implements Migrator.is_redirected()."""
         slot = key_slot(keys[0])
         source, count = self._core.owners[slot], self._server.slot_state.import_counts[slot]
-        if source is None or source is self._core.me:
+        if source is None or source is self._core.me or self._core.slot_map.is_restoring(slot):
             return True
         query = self._queries.get(session)
         if query is not None and (query.keys, query.import_count) == (keys, count):
