@@ -28,6 +28,7 @@ from starling.tools.lib.client.connection import (
     show,
 )
 from starling.tools.lib.client.waiting import when_loaded
+from starling.tools.lib.console.advice import complete_message
 from starling.tools.lib.console.arguments import EntryNode, Yes, confirm, confirm_loss
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.console.output import out, print_data, print_error, say
@@ -457,7 +458,10 @@ def fix(
         report = cache(say)  # The repair looks for lost shards again.
         lost = lost_shards.find_lost(cluster, report) if with_unreachable_primaries else set()
         if lost:
-            confirm_loss(lost_shards.describe_loss(cluster, lost), "Give up these keys?", yes)
+            losses = lost_shards.describe_loss(cluster, lost)
+            advice = [complete_message(f"{lost_shards.restore_advice(cluster)}.")] if losses else []
+            confirm_loss([*losses, *advice], "Give up these keys?", yes)
+        confirm_loss(lost_shards.describe_returned(cluster), "Merge these keys into the cluster?", yes)
         for each in cancel_failing(cluster):
             say(f"slots {show_ranges(each.slots)}: cancelled an atomic migration that kept failing")
         try:

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import reduce
+from itertools import chain
 
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Content, DataReport, Position, is_better
 from starling.tools.lib.client.connection import key_count, show
 from starling.tools.lib.console.units import counted
+from starling.tools.lib.health.archive import archive_status
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, are_down, names
@@ -26,7 +28,7 @@ NO_SUCCESSOR = Kind(
     "no-successor",
     Severity.CRITICAL,
     "A primary is down, and none of its replicas can take over",
-    "Start it again, promote a replica that may lack writes, or give up the shard's keys",
+    "Start it again, promote a replica that may lack writes, or restore or give up the shard's keys",
 )
 WAITING_FOR_REPLICA = Kind(
     "waiting-for-replica",
@@ -97,9 +99,9 @@ class _Outages:
             f"{are_down(dead)}. With {alive} of {len(self._owners)} primaries there is no majority, so no "
             "replica can be elected"
         )
-        remedies = [_start(dead), *dict.fromkeys(map(self._last_resort, dead))]
-        # `fix` gives up every unreachable shard, so the takeovers must come before it.
-        remedies.sort(key=lambda each: each.command.startswith("starling fix"))
+        remedies = [_start(dead), *dict.fromkeys(chain.from_iterable(map(self._last_resorts, dead)))]
+        # These give up every unreachable shard, so the takeovers must come before them.
+        remedies.sort(key=lambda each: each.command.startswith(("starling restore", "starling fix")))
         return NO_MAJORITY.found(dead, text, *remedies)
 
     def _too_few_voters(self, absent: Sequence[str]) -> Finding:
@@ -147,7 +149,7 @@ class _Outages:
             f"Resume or reconnect {names(away)}: an in-sync replica takes over unless it loses data"
         )
         repairs = [_repair(unsaved)] if (unsaved := self._unsaved(replicas)) else []
-        remedies = _start([primary]), *repairs, *([resume] if away else []), self._last_resort(primary)
+        remedies = _start([primary]), *repairs, *([resume] if away else []), *self._last_resorts(primary)
         return NO_SUCCESSOR.found([primary, *replicas], text, *remedies)
 
     def _waiting(self, primary: MemberStatus) -> Finding:
@@ -172,15 +174,21 @@ class _Outages:
         text = f"{primary.name} has restarted, and serves no clients {reason}"
         return WAITING_FOR_REPLICA.found([primary, *gone], text, *remedies)
 
-    def _last_resort(self, primary: MemberStatus) -> Remedy:
+    def _last_resorts(self, primary: MemberStatus) -> list[Remedy]:
         if not (replicas := self._report.live_replicas(primary)):
             command = f"starling fix {self._report.entry} --with-unreachable-primaries"
             loss = "all keys of every shard that is still unreachable"
             action = "If a whole shard is lost for good, run any takeover above and then give up its slots"
-            return Remedy(action, command, loss)
+            restore = Remedy(
+                "If a whole shard is lost for good, run any takeover above and then restore its slots from "
+                "the archive",
+                f"starling restore {self._report.entry} ARCHIVE --lost-shards",
+                "the shard's last writes, which had not reached the archive",
+            )
+            return [*([restore] if archive_status(self._report) else []), Remedy(action, command, loss)]
         best = self._best(replicas)
         action = f"If {primary.name} is really down and stays so, promote {best.name}"
-        return self._takeover(best, action, _LOSSES.get(best.failover_blocked, _UNRECEIVED))
+        return [self._takeover(best, action, _LOSSES.get(best.failover_blocked, _UNRECEIVED))]
 
     def _takeover(self, member: MemberStatus, action: str, loss: str) -> Remedy:
         """A takeover keeps what the node has in memory, also from its time as a primary."""

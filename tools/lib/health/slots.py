@@ -93,10 +93,13 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     views, fix = Views(report), f"starling fix {report.entry}"
     if not views.agree():
         yield VIEWS_DIFFER.found((), DISAGREEMENT)
-    for member, state, slots in views.opened():
-        yield OPEN_SLOTS.found([member], describe_state(member, state, slots), command=fix)
-    yield from (migration_finding(views, each) for each in views.migrations)
     uncovered = views.uncovered()
+    for member, state, slots in views.opened():
+        remedy = Remedy(OPEN_SLOTS.remedy, fix)
+        if any(member.importing.get(slot) == member.id and slot in uncovered for slot in slots):
+            remedy = Remedy("Unless `starling restore --lost-shards` is still running, run it again")
+        yield OPEN_SLOTS.found([member], describe_state(member, state, slots), remedy)
+    yield from (migration_finding(views, each) for each in views.migrations)
     owners = [each for each in views.absent.values() if each.slots & uncovered]
     unassigned = uncovered.difference(*(each.slots for each in owners))
     if report.status.state == "founding":

@@ -105,6 +105,8 @@ class _Repair:
         """
         cluster = self._cluster
         self._require_stable()
+        if lost_shards.cancel_needless_restores(cluster, self._report_once):
+            return True
         health = check(cluster)
         self._watched.update(health.open_slots)
         if health.uncovered:
@@ -327,14 +329,17 @@ def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, lis
     - If one node has keys in the slot, that node gets the slot.
     - If several do, the node with the second most keys gets the slot, and later migrates it to the node with
       the most. During that migration, clients can reach the keys on both nodes.
-    - Empty slots go in contiguous ranges to the primaries that accept writes, evening out their slot counts.
-      The spares of a self-managing cluster are passed over, because each would become a shard.
+    - An empty slot that a node is restoring goes to that node, which has the slots around it.
+    - Other empty slots go in contiguous ranges to the primaries that accept writes, evening out their slot
+      counts. The spares of a self-managing cluster are passed over, because each would become a shard.
     """
     primaries, spares = cluster.primaries, AutopilotInfo(cluster).spares()
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}
     empty: list[int] = []
+    restoring = {slot: [each] for each in primaries for slot in lost_shards.restoring(each)}
     for slot, holding in holders.items():
-        (taken[holding[:2][-1].id] if holding else empty).append(slot)
+        chosen = holding or restoring.get(slot)
+        (taken[chosen[:2][-1].id] if chosen else empty).append(slot)
     sizes = [len(member.slots) + len(taken[member.id]) for member in primaries]
     shares = [0] * len(primaries)
     unfit = [

@@ -7,17 +7,20 @@ deletes its keys, even a replica that was about to take over.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
-from starling.tools.lib.client.connection import ServerError, UnreachableError, info, key_count, show
+from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, info, key_count, show
 from starling.tools.lib.console.units import counted
+from starling.tools.lib.migration.transfer import set_slots
+from starling.tools.lib.nodes.keyspace import count_in_slots
 from starling.tools.lib.nodes.migrations import cluster_migrations
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 Report = Callable[[str], None]
 _HAND_OVER_STATES = ("handoff", "committed")
+_DELETED_AT_ONCE = 1000
 
 
 def unreachable(cluster: Cluster) -> list[Member]:
@@ -59,6 +62,21 @@ def describe_loss(cluster: Cluster, given_up: set[str]) -> list[str]:
     ]
 
 
+def describe_returned(cluster: Cluster) -> list[str]:
+    """Returns a line for each primary that was given up, and has returned with the keys of its former slots.
+
+    A repair merges those keys into the cluster, which is wrong if the slots have been restored since.
+    """
+    moving = {slot for each in cluster.primaries for slot in each.migrating}
+    return [
+        f"{each.title} has old keys of slots that were reassigned. If those slots have been restored since, "
+        "this brings deleted keys back: stop the nodes of its shard instead, and empty their directories."
+        for each in cluster.primaries
+        if each.importing and not each.slots and moving.isdisjoint(each.importing)
+        if key_count(info(cluster.client(each)))
+    ]
+
+
 def _may_have_data(cluster: Cluster, member: Member) -> bool:
     """Asks the node itself, because a primary keeps its FAIL flag for a while after it has returned."""
     if not all(member.address):
@@ -88,8 +106,54 @@ def advice(cluster: Cluster) -> str:
     return (
         "wait for its replica to take over, or start it and wait for it to rejoin. "
         f"`starling check {show(cluster.entry)}` shows the remedies. To give up its keys, stop all nodes of "
-        "its shard, and then run fix with --with-unreachable-primaries"
+        f"its shard, and then run fix with --with-unreachable-primaries. {restore_advice(cluster)}"
     )
+
+
+def restore_advice(cluster: Cluster) -> str:
+    command = f"starling restore {show(cluster.entry)} LOCATION --lost-shards"
+    return f"If you have an archive or a backup, run `{command}` instead, which brings the keys back"
+
+
+def restoring(member: Member) -> list[int]:
+    """Returns the slots that a primary imports from itself, as `restore --lost-shards` has it do."""
+    return [slot for slot, source_id in member.importing.items() if source_id == member.id]
+
+
+def cancel_needless_restores(cluster: Cluster, report: Report) -> bool:
+    """Deletes the restored keys of slots whose owner has returned, and returns whether it found such slots.
+
+    Moving those keys to the owner would bring back the ones that it has deleted since the restore point.
+    """
+    has_cancelled = False
+    for member in cluster.primaries:
+        # The keys that the owner had already migrated here are the only copy.
+        slots = [
+            slot
+            for slot in restoring(member)
+            if (owner := cluster.owner(slot)) and owner.id != member.id and slot not in owner.migrating
+        ]
+        if slots:
+            report(
+                f"slots {show_ranges(slots)}: their owner is back, so {member.title} drops its restored keys"
+            )
+            delete_restored(cluster.client(member), slots)
+            set_slots(cluster.client(member), slots, "STABLE")
+            has_cancelled = True
+    return has_cancelled
+
+
+def delete_restored(primary: Client, slots: Sequence[int]) -> None:
+    """Empties slots that the primary is restoring."""
+    for slot, count in zip(slots, count_in_slots(primary, slots), strict=True):
+        while count and (keys := primary.call("CLUSTER", "GETKEYSINSLOT", slot, _DELETED_AT_ONCE)):
+            primary.call_all([("ASKING",), ("UNLINK", *keys)])
+
+
+def in_hand_over(cluster: Cluster) -> frozenset[int]:
+    """Returns the slots of which both sides of an atomic migration have a complete copy."""
+    found = (each.slots for each in cluster_migrations(cluster) if each.state in _HAND_OVER_STATES)
+    return frozenset().union(*found)
 
 
 def forget_lost_partners(cluster: Cluster, given_up: set[str], report: Report) -> None:
