@@ -3,21 +3,24 @@
 Each leaves a healthy cluster of the same shape, so they can follow each other.
 """
 
+import itertools
 import json
 import re
 import shlex
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
+from uuid import uuid4
 
 from starling.cluster.spec.version import STARLING_VERSION
 from starling.protocol.keyslot import key_slot
 from starling.tools.lib.local.certificates import CertificateAuthority
 from starling.tools.lib.local.processes import NODE_COMMAND
+from starling.tools.lib.nodes.slots import from_ranges, parse_range
 from tests.hosts import catalog
 from tests.hosts.site import ADDRESSES
 from tests.support import manual
-from tests.support.waiting import until
+from tests.support.waiting import repeating, until
 
 ARCHIVE = "archive.md"
 BACK_UP = "procedures/restore.md", "Back up and restore"
@@ -232,21 +235,41 @@ def promote_a_replica(site):
 
 
 def restore_one_shard(site):
-    back_up(site)
     primaries = {name: site.primary_of(name) for name in site.names}
     primary = next(each for each in primaries.values() if each != primaries["a"])
     lost = [name for name in site.names if primaries[name] == primary]
-    (node_id,) = site.call(primary, "CLUSTER", "MYID", port=7000)
-    shards = json.loads(site.shell("cat backups/monday/manifest.json"))["shards"]
-    (shard,) = (each for each in shards if each["node_id"] == node_id)
-    slots = {slot for first, last in shard["slots"] for slot in range(first, last + 1)}
-    assert site.write()
-    not_backed_up = {key for key in site.acknowledged[-10:] if key_slot(key.encode()) in slots}
-    site.destroy(*lost)
-    site.wait_for_finding("no-successor")
-    site.follow(LOST_SHARD, "Restore one shard", lost=" ".join(lost), file=shard["file"])
-    assert site.missing() == not_backed_up
-    site.acknowledged = [key for key in site.acknowledged if key not in not_backed_up]
+    (own,) = (line for line in site.call(primary, "CLUSTER", "NODES", port=7000) if "myself" in line)
+    slots = from_ranges(map(parse_range, own.split()[8:]))
+    names = (f"other:{uuid4()}" for _ in itertools.count())
+    others = (key for key in names if key_slot(key.encode()) not in slots)
+
+    def work():
+        assert site.call("a", "-c", "EXISTS", next(lost_keys), port=7000) != ["0"]
+        if site.call("a", "-c", "SET", key := next(others), key, port=7000) == ["OK"]:
+            site.acknowledged.append(key)
+        else:
+            assert site.config != "cache"
+
+    with archiving(site):
+        assert all(site.write() for _ in range(3))
+        lost_keys = itertools.cycle([key for key in site.acknowledged if key_slot(key.encode()) in slots])
+        _await_point(site)
+        site.destroy(*lost)
+        site.wait_for_finding("no-successor")
+        with repeating(work, 0.05):
+            site.follow(LOST_SHARD, "Restore one shard", 1, 2, archive="archive")
+        site.follow(LOST_SHARD, "Restore one shard", 3, lost=" ".join(lost))
+        site.shell(WAIT)
+        assert not site.missing()
+
+
+def _await_point(site):
+    written = datetime.now(UTC)
+
+    def newest():
+        return json.loads(site.shell('starling archive list "$archive" --json'))["periods"][-1]["to"]
+
+    until("a later point", lambda: site.write() and datetime.fromisoformat(newest()) > written)
 
 
 def free_the_space(site):

@@ -4,36 +4,53 @@ from __future__ import annotations
 
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, open_catalog, show_time
-from starling.tools.lib.archives.download import download_point
+from starling.tools.lib.archives.download import download, download_point
+from starling.tools.lib.archives.given_up import given_up
 from starling.tools.lib.archives.objects import hole_in
-from starling.tools.lib.archives.points import Point, choose_shares
+from starling.tools.lib.archives.points import Point, Share, choose_shares
 from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
-from starling.tools.lib.nodes.slots import show_slots
+from starling.tools.lib.nodes.slots import ALL_SLOTS, show_slots
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage.locations import Location
 
 
 @contextmanager
 def point_files(
-    location: Location, time_ms: int | None, patterns: Sequence[bytes], *, with_settings: bool
+    location: Location,
+    time_ms: int | None,
+    patterns: Sequence[bytes],
+    *,
+    with_settings: bool,
+    slots: frozenset[int] | None = None,
+    check_members: Callable[[Collection[str]], None] = lambda _: None,
 ) -> Iterator[tuple[list[InputFile], Entries]]:
-    """Without a time, it takes the newest point. Raises AdminError, or OSError for the storage."""
+    """Without a time, it takes the newest point. With `slots`, it takes only the shards that have them.
+
+    `check_members` gets the node ids of the archived cluster. Raises AdminError, or OSError for the storage.
+    """
     catalog = open_catalog(location) if time_ms is None else _catalog_up_to(location, time_ms)
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        point = download_point(catalog, time_ms, Path(folder.name))
-        shares = choose_shares(point.shards)
+        if slots is None:
+            point = download_point(catalog, time_ms, Path(folder.name))
+            shares = choose_shares(point.shards)
+        else:
+            point = catalog.point_at(time_ms)
+            check_members([*point.members, *(each.state.node_id for each in point.shards)])
+            shares = [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
+            download(catalog, [each.shard for each in shares], point, Path(folder.name))
         say(f"The restore point is {show_time(point.time_ms)}.")
         if time_ms is None:
             _warn_of_later_points(catalog, point)
@@ -43,9 +60,18 @@ def point_files(
                     f"warning: the slots {show_slots(each.slots)} may lack writes, because their primary "
                     f"{each.shard.address} had not answered since {show_time(each.shard.read_ms)}"
                 )
+        for loss in given_up(catalog):
+            if loss.serial <= point.serial and loss.slots & (slots or ALL_SLOTS):
+                say(f"warning: this point may lack a whole shard: {loss.describe('HOST:PORT', location)}")
         wants_shared = point.shared and with_settings
         shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
-        yield restore_files(shares, Path(folder.name), patterns), shared
+        files = restore_files(shares, Path(folder.name), patterns)
+        yield [replace(each, point_ms=point.time_ms) for each in files], shared
+
+
+def _within(share: Share, slots: frozenset[int]) -> Share:
+    arriving = {slot: source for slot, source in share.arriving.items() if slot in slots}
+    return Share(share.shard, share.owned & slots, arriving)
 
 
 def _warn_of_later_points(catalog: Catalog, point: Point) -> None:

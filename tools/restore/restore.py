@@ -37,6 +37,7 @@ from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
 from starling.tools.lib.settings.state import USER, Entries, parse_values, read_shared
 from starling.tools.lib.settings.values import are_equal, title
+from starling.tools.restore.shifted_ttls import shift_ttls
 
 _ATTEMPTS = 4
 _NAMES_SHOWN = 20
@@ -58,10 +59,14 @@ class RestoreOptions:
     with_settings: bool = False
     keep_passwords: bool = False
     timeout_s: float = 600.0
+    shift_ttls: bool = False
 
 
 class Restore:
     """One run of `starling restore`. `has_written` tells whether the target may have been changed."""
+
+    _are_keys_hidden = False
+    """Whether the primaries only import the slots, so that no other client can reach their keys."""
 
     def __init__(self, nodes: Nodes, inputs: Inputs, options: RestoreOptions) -> None:
         self.has_written = False
@@ -77,17 +82,20 @@ class Restore:
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError unless the target ends up with every key and library of the files."""
         shared = self._shared_state()
+        if self._options.shift_ttls:
+            may_continue = not (self._options.replace or self._options.skip_existing)
+            shift_ttls(self._inputs, self._nodes, self._target, may_continue=may_continue)
         with closing(self._survey):
             with self._stage("checking files") as stage:
                 self._survey.run(stage)
             self._check_files()
             await_target(self._check_target)
             self._indexes = await_target(self._check_indexes)
-            with closing(await_target(partial(Router, self._nodes, say))) as router:
+            new_router = partial(Router, self._nodes, say, asking=self._are_keys_hidden)
+            with closing(await_target(new_router)) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
-                router.require_writable(self._survey.slot_keys)
                 self._warn_of_logins(shared)
-                confirm(self._question(passes))
+                self._prepare(router, passes, confirm)
                 self.has_written = True
                 if self._creates_indexes_first:
                     self._create_indexes()
@@ -101,6 +109,10 @@ class Restore:
             primary, access = await_target(self._target.primaries)[0].address, self._nodes.access
             with closing(Changes(primary, access, say)) as changes:
                 copy_entries(changes, shared, access, say)
+
+    def _prepare(self, router: Router, passes: Passes, confirm: Callable[[str], None]) -> None:
+        router.require_writable(self._survey.slot_keys)
+        confirm(self._question(passes))
 
     def _shared_state(self) -> Entries:
         """Returns the users and settings to restore, and announces them."""
@@ -174,7 +186,7 @@ class Restore:
             if not options.skip_unsupported:
                 raise AdminError(f"the files have {what}. Pass --skip-unsupported to restore the rest")
             say(f"warning: skipping {what}")
-        if patterns and not survey.keys:
+        if patterns and not (survey.keys or self._are_keys_hidden):
             expired = (
                 f", except {counted(survey.expired, 'key')} that expired since" if survey.expired else ""
             )
@@ -198,7 +210,7 @@ class Restore:
         for file in self._inputs.files:
             if file.lacks_aof_increments:
                 say(f"warning: {file.rdb.path} lacks the later writes of its AOF. {AOF_ADVICE}")
-        for folder, manifest in self._inputs.manifests.items():
+        for folder, manifest in () if self._inputs.slots else self._inputs.manifests.items():
             files = (file for file in self._inputs.files if file.entry in manifest.shards)
             if absent := ALL_SLOTS.difference(*(file.slots for file in files)):
                 say(f"warning: {folder} is a partial backup without the slots {show_ranges(absent)}")
@@ -366,7 +378,8 @@ class Restore:
                 return found.equal
             if before_writing | before_verifying <= after:
                 has_evicted = evicted > 0
-                if self._inputs.patterns and not (has_evicted and found.missing.count):
+                is_in_use = self._inputs.patterns and not self._are_keys_hidden
+                if is_in_use and not (has_evicted and found.missing.count):
                     # The target is in use, and has acknowledged every write.
                     say(f"warning: {' and '.join(wrong)} after the restore. {_OTHER_WRITERS}.")
                     return found.equal

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -15,14 +13,11 @@ from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, parse_address
 from starling.tools.lib.console.arguments import Yes, confirm
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt
-from starling.tools.lib.console.output import print_error, say
+from starling.tools.lib.console.output import print_error
 from starling.tools.lib.console.times import parse_time_ms
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import with_directive
-
-if TYPE_CHECKING:
-    from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.nodes.slots import from_ranges, parse_range
 
 app = typer.Typer()
 
@@ -60,6 +55,40 @@ KeepPasswords = Annotated[
         "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
     ),
 ]
+LostShards = Annotated[
+    bool,
+    typer.Option(
+        "--lost-shards",
+        help="Restore only the slots of the shards that have lost all their nodes, into the other shards.",
+    ),
+]
+Slots = Annotated[
+    str | None,
+    typer.Option(
+        metavar="RANGES",
+        help="Restore only the keys of these slots, such as 0-99,200, and no functions or indexes.",
+    ),
+]
+ShiftTtls = Annotated[
+    bool,
+    typer.Option(
+        "--shift-ttls",
+        help="Give each key and hash field the time to live that it had left when it was saved.",
+    ),
+]
+Replace = Annotated[
+    bool, typer.Option("--replace", help="Overwrite keys and function libraries that already exist.")
+]
+SkipUnsupported = Annotated[
+    bool,
+    typer.Option("--skip-unsupported", help="Leave out keys and search indexes that cannot be restored."),
+]
+WithSettings = Annotated[
+    bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
+]
+Timeout = Annotated[
+    int, typer.Option(min=0, help="Seconds to wait for the target to build the search indexes.")
+]
 
 
 @app.command()
@@ -69,22 +98,16 @@ def restore(
     sources: Sources,
     at: At = None,
     match: Match = None,
-    replace: Annotated[
-        bool, typer.Option("--replace", help="Overwrite keys and function libraries that already exist.")
-    ] = False,
+    slots: Slots = None,
+    lost_shards: LostShards = False,
+    shift_ttls: ShiftTtls = False,
+    replace: Replace = False,
     skip_existing: SkipExisting = False,
     database: Database = None,
-    skip_unsupported: Annotated[
-        bool,
-        typer.Option("--skip-unsupported", help="Leave out keys and search indexes that cannot be restored."),
-    ] = False,
-    with_settings: Annotated[
-        bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
-    ] = False,
+    skip_unsupported: SkipUnsupported = False,
+    with_settings: WithSettings = False,
     keep_passwords: KeepPasswords = False,
-    timeout: Annotated[
-        int, typer.Option(min=0, help="Seconds to wait for the target to build the search indexes.")
-    ] = 600,
+    timeout: Timeout = 600,
     yes: Yes = False,
     *,
     access: Access,
@@ -94,23 +117,23 @@ def restore(
     Exits with code 1 if it fails before writing anything, and 3 if it fails later. It can be run again after
     an interruption.
     """
-    from starling.tools.restore.restore import Restore, RestoreOptions
+    from starling.tools.restore.restore import RestoreOptions
+    from starling.tools.restore.sources import Selection, prepared
 
     if replace and skip_existing:
         raise AdminError("--replace and --skip-existing are mutually exclusive")
+    if lost_shards and (match or slots or database is not None or with_settings or shift_ttls):
+        raise AdminError(
+            "--lost-shards excludes --match, --slots, --database, --with-settings and --shift-ttls"
+        )
+    options = RestoreOptions(
+        replace, skip_unsupported, skip_existing, with_settings, keep_passwords, timeout, shift_ttls
+    )
     address, patterns, run = parse_address(where), [*map(os.fsencode, match or ())], None
     try:
         at_ms = None if at is None else parse_time_ms("--at", at)
-        with (
-            sigterm_as_interrupt(),
-            rare_collections(),
-            closing(Nodes(address, access, say)) as nodes,
-            _inputs(sources, at_ms, database, patterns, with_settings=with_settings) as inputs,
-        ):
-            options = RestoreOptions(
-                replace, skip_unsupported, skip_existing, with_settings, keep_passwords, timeout
-            )
-            run = Restore(nodes, inputs, options)
+        selection = Selection(sources, at_ms, database, patterns, _parse_slots(slots), lost_shards)
+        with sigterm_as_interrupt(), rare_collections(), prepared(address, access, selection, options) as run:
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
@@ -121,23 +144,10 @@ def restore(
         raise typer.Exit(130 if is_interrupt else INCOMPLETE if has_written else 1) from error
 
 
-@contextmanager
-def _inputs(
-    sources: list[str], at_ms: int | None, database: int | None, patterns: list[bytes], *, with_settings: bool
-) -> Iterator[Inputs]:
-    """Turns the arguments of a restore into its files."""
-    from starling.tools.lib.archives.objects import read_identity
-    from starling.tools.lib.bulk.reading.inputs import Inputs
-    from starling.tools.lib.storage.locations import open_location
-    from starling.tools.lib.storage.remote import local_path
-
-    if len(sources) == 1 and read_identity(location := open_location(sources[0])):
-        from starling.tools.restore.archive_points import point_files
-
-        with point_files(location, at_ms, patterns, with_settings=with_settings) as (files, shared):
-            yield Inputs(files, database, patterns, shared)
-        return
-    if at_ms is not None:
-        raise AdminError(f"--at needs one archive, and {' '.join(sources)} is none")
-    with ExitStack() as stack:
-        yield Inputs([stack.enter_context(local_path(each)) for each in sources], database, patterns)
+def _parse_slots(text: str | None) -> frozenset[int] | None:
+    try:
+        return None if text is None else from_ranges(map(parse_range, text.split(",")))
+    except ValueError:
+        raise AdminError(
+            f"--slots needs ranges from 0 to 16383, such as 0-99,200, and not '{text}'"
+        ) from None

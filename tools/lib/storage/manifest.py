@@ -111,6 +111,7 @@ def _shard(fields: Any) -> ShardEntry:
     slots = [(_number(first), _number(last)) for first, last in fields["slots"]]
     size = _number(fields["bytes"])
     entry = ShardEntry(name, size, str(fields["sha256"]), slots, None if keys is None else _number(keys))
+    entry.node_id = str(fields.get("node_id", ""))
     entry.indexes = [[*map(str, each)] for each in fields.get("indexes", ())]
     if any(len(each) < 2 or each[0] != "FT.CREATE" for each in entry.indexes):
         raise ValueError("an index is not an FT.CREATE request")

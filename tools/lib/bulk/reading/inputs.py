@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
@@ -14,19 +15,21 @@ from starling.protocol.glob import matcher
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
+from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS, HashRecord, Record
 from starling.protocol.search_definitions import AUX_FIELD, NO_DEFINITIONS, Definitions
 from starling.tools.lib.bulk.indexes.definitions import merged
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, ranges, show_slots
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage import manifest
 from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
 
 Key: TypeAlias = KeyRecord | LargeKey | UnsupportedKey
 AOF_ADVICE = "To restore an AOF, start a node from it and back up that node"
+_EXPIRY_MAX_MS = (1 << 63) - 1
 
 
 @dataclass
@@ -43,6 +46,32 @@ class InputFile:
     """The keys to leave out, in any database."""
     skipped_libraries: Container[bytes] = ()
     """The code of the function libraries to leave out."""
+    point_ms: int = 0
+    """The time of its data, if that is not when the file was written."""
+    shift_ms: int = 0
+    """What to add to the expiry of each key and hash field."""
+
+    def within(self, slots: frozenset[int]) -> InputFile:
+        """Returns this file with only the keys of some slots."""
+        if self.entry is None:
+            return replace(self, owned=self.slots & slots)
+        return replace(self, entry=replace(self.entry, slots=ranges(self.slots & slots), keys=None))
+
+    def time_ms(self) -> int:
+        """Returns the time of its data. Raises AdminError."""
+        if self.point_ms:
+            return self.point_ms
+        if not (created := self._aux_field(b"ctime")).isdigit():
+            raise AdminError(f"{self.rdb.path} does not say when it was written")
+        return int(created) * 1000
+
+    def _aux_field(self, name: bytes) -> bytes:
+        for part in self.rdb.parts():
+            if not isinstance(part, AuxField):
+                break
+            if part.name == name:
+                return part.value
+        return b""
 
     @property
     def slots(self) -> frozenset[int]:
@@ -66,15 +95,10 @@ class InputFile:
         """Raises AdminError if the definitions of the search indexes are damaged."""
         if self.entry is not None and self.entry.indexes:
             return Definitions(self.entry.index_requests())
-        for part in self.rdb.parts():
-            if not isinstance(part, AuxField):
-                break
-            if part.name == AUX_FIELD:
-                try:
-                    return Definitions.decode(part.value)
-                except ValueError as error:
-                    raise AdminError(f"{self.rdb.path}: {error}") from error
-        return NO_DEFINITIONS
+        try:
+            return Definitions.decode(value) if (value := self._aux_field(AUX_FIELD)) else NO_DEFINITIONS
+        except ValueError as error:
+            raise AdminError(f"{self.rdb.path}: {error}") from error
 
     def check(self) -> None:
         """Raises AdminError if the file's size or checksums are wrong."""
@@ -103,7 +127,7 @@ class Inputs:
     """The files that the command line names, or the InputFile of each shard of one cluster.
 
     `database`, if set, selects one database of theirs. `patterns` select keys, and leave out functions and
-    indexes. `shared` has the users and settings that belong to files without a manifest.
+    indexes, as `slots` do. `shared` has the users and settings that belong to files without a manifest.
     """
 
     def __init__(
@@ -112,6 +136,7 @@ class Inputs:
         database: int | None,
         patterns: Sequence[bytes] = (),
         shared: Entries | None = None,
+        slots: frozenset[int] | None = None,
     ) -> None:
         self.manifests: dict[Path, Manifest] = {}
         """The manifests of the backups that were named as a whole."""
@@ -121,9 +146,14 @@ class Inputs:
                 self._expand(each) if isinstance(each, Path) else [replace(each, backup_files=len(sources))]
             )
         self.files = [*{file.rdb.path.resolve(): file for file in files}.values()]
+        self.slots = slots
+        if slots is not None:
+            if absent := slots.difference(*(file.slots for file in self.files)):
+                raise AdminError(f"the files lack the slots {show_slots(absent)}")
+            self.files = [file.within(slots) for file in self.files if file.slots & slots]
         self.total_bytes = sum(file.rdb.size for file in self.files)
         self.database = database
-        self.patterns = patterns
+        self.patterns = patterns or ([b"*"] if slots else [])
         self.matches = _any_matcher(patterns)
         self._shared = shared or {}
         self.current = self.files[0]
@@ -217,6 +247,8 @@ class Inputs:
                 if (slot := key_slot(part.key)) not in slots:
                     self.stray_key = file, part.key
                 elif part.key not in skipped:
+                    if file.shift_ms and not isinstance(part, UnsupportedKey):
+                        _shift(part, file.shift_ms)
                     yield slot, part
             elif isinstance(part, FunctionLibrary) and not (
                 self.patterns or part.code in file.skipped_libraries
@@ -247,7 +279,25 @@ class Inputs:
                 yield slot, key
 
 
+def _shift(key: KeyRecord | LargeKey, shift_ms: int) -> None:
+    if key.expire_ms:
+        key.expire_ms = min(max(key.expire_ms + shift_ms, 1), _EXPIRY_MAX_MS)
+    if isinstance(key, LargeKey):
+        key.convert = partial(_shift_fields, shift_ms)
+    else:
+        key.record = _shift_fields(shift_ms, key.record)
+
+
+def _shift_fields(shift_ms: int, record: Record) -> Record:
+    if type(record) is not HashRecord or not record.expiries:
+        return record
+    times = {name: min(at_ms + shift_ms, FIELD_EXPIRY_MAX_MS) for name, at_ms in record.expiries.items()}
+    return HashRecord(record.fields, record.encoding, times)
+
+
 def _any_matcher(patterns: Sequence[bytes]) -> Callable[[bytes], bool]:
+    if not patterns:
+        return lambda _: True
     matchers = [*map(matcher, patterns)]
     return matchers[0] if len(matchers) == 1 else lambda key: any(each(key) for each in matchers)
 

@@ -80,7 +80,7 @@ class LargeKey:
     """A key whose value stays in the file. `expire_ms` is in unix milliseconds, or 0 for no TTL.
 
     `producers` is a stream's idempotency state, if the file has it in an auxiliary field. `on_read` receives
-    the file offset after each piece.
+    the file offset after each piece, and `convert` can change each piece.
     """
 
     def __init__(self, database: int, key: bytes, expire_ms: int, kind: int, start: _Cursor) -> None:
@@ -91,6 +91,7 @@ class LargeKey:
         self.frequency: int | None = None
         self.producers = b""
         self.on_read: Callable[[int], None] = lambda _: None
+        self.convert: Callable[[Record], Record] = lambda piece: piece
         self._kind = kind
         self._start = start
         self._end = 0
@@ -110,7 +111,7 @@ class LargeKey:
             pieces = _collection(cursor, self._kind)
         for piece in pieces:
             self.on_read(cursor.offset)
-            yield piece
+            yield self.convert(piece)
         self._end = cursor.offset
 
     def end(self) -> int:

@@ -44,22 +44,24 @@ class Sender(ABC):
 
 class Router(Sender):
     """Routes one batch of requests at a time, to all its nodes in parallel. A request that fails for a
-    transient reason is sent again.
+    transient reason is sent again. With `asking`, the primaries only import the slots.
     """
 
-    def __init__(self, nodes: Nodes, report: Callable[[str], None]) -> None:
+    def __init__(self, nodes: Nodes, report: Callable[[str], None], *, asking: bool = False) -> None:
+        self._asking = asking
         self._nodes = nodes
         self._report = report
         self._pool = ThreadPoolExecutor(_THREADS_MAX)
         self._clients = Clients(nodes.access)
         self._owners: list[Address | None] = [None] * SLOT_COUNT
-        self._load_owners()
+        self.reload()
 
     def close(self) -> None:
         self._pool.shutdown()
         self._clients.close()
 
-    def _load_owners(self) -> None:
+    def reload(self) -> None:
+        """Reads the owner of each slot."""
         for shard in sorted(self._nodes.layout().shards, key=lambda each: each.epoch):
             for slot in shard.slots:
                 self._owners[slot] = shard.primary
@@ -119,7 +121,11 @@ class Router(Sender):
         client = self._clients[address]
         client.setup = [("CLIENT", "NO-TOUCH", "ON")]  # Reading a key back is no use of it.
         try:
-            replies = in_database(client, database, requests, timeout_s=_TIMEOUT_S)
+            if self._asking:
+                asked = [each for request in requests for each in (("ASKING",), request)]
+                replies = in_database(client, database, asked, timeout_s=_TIMEOUT_S)[1::2]
+            else:
+                replies = in_database(client, database, requests, timeout_s=_TIMEOUT_S)
         except AdminError as error:
             if not retry.is_transient(error):
                 raise
@@ -168,7 +174,7 @@ class Router(Sender):
     def _pause_and_reload(self) -> None:
         time.sleep(_RETRY_PAUSE_S)
         try:
-            self._load_owners()
+            self.reload()
         except AdminError as error:
             if not retry.is_transient(error):
                 raise
