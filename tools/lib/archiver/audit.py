@@ -37,6 +37,7 @@ class _Listing(NamedTuple):
     extents: list[Extent]
     files: dict[str, Entry]
     keep_ms: int
+    is_replaced: bool = False
 
 
 class Audit:
@@ -98,6 +99,8 @@ class Audit:
                 del self.damaged[name]
 
     def _judge(self, listing: _Listing, next_number: int) -> None:
+        if listing.is_replaced:
+            raise AdminError(f"{self._context.objects.location} now holds another archive, as after a mount")
         if foreign := [each.name for each in listing.extents if each.last >= next_number]:
             raise AdminError(f"another archiver has written {foreign[0]} in {self._context.objects.location}")
         self._last, self.keep_ms, needs = listing, listing.keep_ms, listing.needs
@@ -136,6 +139,8 @@ class Audit:
 
 def _list(needs: Needs, keep_ms: int, objects: Objects) -> _Listing:
     """It puts back the two objects that only the start of an archiver writes otherwise."""
+    if objects.is_replaced():
+        return _Listing(needs, [], {}, keep_ms, is_replaced=True)
     first = min((each.first for each in needs.snapshots), default=needs.last)
     extents = objects.extents(max(first, 1))
     files = objects.entries(names.SNAPSHOTS, names.digits(first))

@@ -44,6 +44,6 @@ def expire(boundary: Point | None, uptime_ms: int, objects: Objects, *, is_faili
     if boundary is not None and catalog.floor < boundary.serial and not is_failing:
         return boundary
     found = boundary_at(catalog, uptime_ms)
-    if boundary is not None:
+    if boundary is not None and not objects.is_replaced():
         objects.map(objects.location.delete, expired(objects, boundary))
     return found if found and (boundary is None or found.serial > boundary.serial) else boundary

@@ -123,6 +123,11 @@ class Objects:
         description = {"format": segments.FORMAT, "version": segments.VERSION, "id": self.identity}
         self.create(ARCHIVE_NAME, json.dumps(description).encode() + b"\n")
 
+    def is_replaced(self) -> bool:
+        """An archiver that starts before its disk is mounted begins a new archive in the empty folder."""
+        description = read_description(self.location)
+        return description is not None and description[0] != self.identity
+
     def create(self, name: str, data: bytes) -> None:
         self.location.create(name, io.BytesIO(data))
 
