@@ -63,7 +63,7 @@ class Archiver:
         self._state, self._storage = state, storage
         self._random = rng = state.random("archiver")
         self._interval_ms = rng.choice((100, 200, 300))
-        self._keep_ms = rng.choice((1500, 2500, 4000, 3_600_000))
+        self.keep_ms = rng.choice((1500, 2500, 4000, 3_600_000))
         self._is_stopping = self._is_closed = self._has_point = self._may_be_misled = False
         self._process: ThreadedProcess | None = None
 
@@ -109,7 +109,7 @@ class Archiver:
         location = Retrying(Remote(state, self._storage, process.sleep), process.sleep)
         with closing(Spool()) as spool:
             host = Host(connections, spool, process.map, process.wait_for_all, self._read_clocks)
-            recorder = start_recorder(host, Settings(location, self._interval_ms, self._keep_ms), now)
+            recorder = start_recorder(host, Settings(location, self._interval_ms, self.keep_ms), now)
             with closing(recorder):
                 while not recorder.is_finished:
                     self._read_clocks(now)

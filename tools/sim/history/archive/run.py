@@ -137,7 +137,11 @@ class Archiving:
             self._state.failures.append(f"point cannot be restored: {point.serial}: {error}")
 
     def _excuse(self, point: Point, obstacle: str) -> None:
-        if not self._storage.has_lost_data:
+        """While the storage fails, retention deletes old points before it can announce their expiry."""
+        age_ms = self._state.now_ms - self._archiver.taken[identity_of(point)].time_us // 1000
+        if not (
+            self._storage.has_lost_data or (self._storage.has_failed and age_ms > self._archiver.keep_ms)
+        ):
             self._state.failures.append(f"point cannot be restored: {point.serial}: {obstacle}")
 
     def _writes(self) -> dict[str, list[Operation]]:

@@ -24,7 +24,7 @@ class Storage:
         self.objects: dict[str, tuple[bytes, str]] = {}
         """The content and the stamp of each object."""
         self.conditions: list[str] = []
-        self.has_lost_data = False
+        self.has_lost_data = self.has_failed = False
         self._stamps = map(str, itertools.count())
 
     def __str__(self) -> str:
@@ -94,6 +94,7 @@ class Remote:
         conditions, rng = self._storage.conditions, self._random
         self._sleep(rng.uniform(0, 0.6) if SLOW in conditions else rng.choice((0, 0, 0.003, 0.015)))
         if FAILING in conditions and rng.random() < 0.8:
+            self._storage.has_failed = True
             raise OSError(errno.ENOSPC if rng.random() < 0.3 else errno.EIO, "the request failed")
 
     def _end(self) -> None:
