@@ -17,6 +17,10 @@ from typing import Final
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
 NO_CONTINUE: Final = "NOCONTINUE"
+MOVED_DEL: Final = b"dEL"
+"""How a node spells the DEL of keys that have moved to another shard. Replicas ignore the case of a command,
+and readers of the archive can tell that no client has deleted the keys.
+"""
 ALIASES_DIRECTIVE: Final = "archive-replay-aliases"
 REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", "reported-redis-version", ALIASES_DIRECTIVE)
 """The directives that affect the replay of a stream. An archive can set no others on a temporary node."""
@@ -75,6 +79,12 @@ class NodeState:
     """The database of each key in `in_doubt`. An empty list means database 0 for all."""
     settings: dict[str, str] = field(default_factory=dict)
     """Those of REPLAY_DIRECTIVES that differ from their defaults."""
+    database: int = -1
+    """The one that the stream has selected at `offset`, or -1 if that is unknown."""
+    data_offset: int = -1
+    """Where the stream's last write ends, or -1 if that is unknown. Pings follow it."""
+    hidden_slots: list[list[int]] = field(default_factory=list)
+    """The ranges in which the stream's writes are those of an atomic slot migration, and not of clients."""
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self), separators=(",", ":")).encode()

@@ -139,6 +139,11 @@ def _parse_range(text: str) -> tuple[int, int]:
     return first, last
 
 
+def unserved_writes(records: Iterable[SlotMigration], owned: int) -> int:
+    """Returns the bitmap of the slots in which only the migrations write, as they copy or delete keys."""
+    return slotset.without(slots_of(records, ENDED | {Phase.IMPORTING}), owned)
+
+
 def slots_of(records: Iterable[SlotMigration], phases: frozenset[Phase] = frozenset(Phase)) -> int:
     """Returns the bitmap of the slots of the migrations that are in one of these phases."""
     slots = 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.migration_records import unserved_writes
 from starling.cluster.server.server import Server
 from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.archiving import ALIASES_DIRECTIVE, REPLAY_DIRECTIVES, NodeState, encode_aliases
@@ -50,6 +51,8 @@ def answer_point(server: Server, lag: bytes) -> Reply:
         flushes=server.statistics.flushes,
         deletions=server.statistics.deletions,
         settings=_replay_settings(server),
+        database=replication.database,
+        data_offset=replication.data_offset,
     )
     if replication.earlier_ids:
         state.earlier_id, state.earlier_offset = replication.earlier_ids[0]
@@ -74,6 +77,8 @@ def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:
     state.node_id, state.cluster_id = core.me.node_id, core.management.cluster_id
     state.config_epoch, state.shared_version = core.me.config_epoch, core.shared.store.stamp.version
     state.slots = [list(each) for each in slotset.to_ranges(core.me.owned)]
+    hidden = unserved_writes(server.slot_state.migrations.values(), core.me.owned)
+    state.hidden_slots = [list(each) for each in slotset.to_ranges(hidden)]
     state.migrating = {str(slot): node_id for slot, node_id in core.migrating.items()}
     state.importing = {str(slot): node_id for slot, node_id in core.importing.items()}
     state.in_doubt = [

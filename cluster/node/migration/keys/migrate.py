@@ -39,6 +39,7 @@ from starling.cluster.session.session import Session
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store import dump
+from starling.protocol.archiving import MOVED_DEL
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb import probe, versions
 from starling.protocol.rdb.errors import quote_key
@@ -445,7 +446,9 @@ class Transfer:
             server.dirty += len(deleted)
             for key in deleted:
                 server.key_changed(database.index, key, b"del")
-            self._host.engine.propagate(database.index, [b"DEL", *deleted])
+            self._host.engine.propagate(
+                database.index, [MOVED_DEL if server.is_sharded else b"DEL", *deleted]
+            )
         if self._moved:
             self._session.write_offset = replication.offset
             server.slot_state.written()

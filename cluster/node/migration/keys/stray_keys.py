@@ -13,6 +13,7 @@ from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapsh
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.server import Server
+from starling.protocol.archiving import MOVED_DEL
 from starling.protocol.gossip import slotset
 
 GRACE_MS = 1000
@@ -130,6 +131,6 @@ class StrayKeys:
             if server.replication.feeds_anyone() or server.aof_buffer.is_open:
                 keys = database.slot_keys(slot, count)
                 for start in range(0, count, _DROP_BATCH):
-                    self._engine.propagate(0, [b"DEL", *keys[start : start + _DROP_BATCH]])
+                    self._engine.propagate(0, [MOVED_DEL, *keys[start : start + _DROP_BATCH]])
             database.drop_slot(slot)
             server.dirty += count
