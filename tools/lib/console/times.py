@@ -8,6 +8,10 @@ from datetime import UTC, datetime, timedelta
 from starling.tools.lib.errors import AdminError
 
 _MILLISECOND = timedelta(milliseconds=1)
+_DAY = timedelta(days=1)
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_AHEAD_MAX = timedelta(hours=1)
+"""A time of day that is about to come means today, and not yesterday."""
 _EXAMPLE = "2027-01-04T14:03:07Z"
 _ZONE_ADVICE = "Z for UTC, or an offset such as +01:00"
 # dateutil guesses: it takes 14.30 for a day, reverses the sign in UTC+1, and skips what it has no use for.
@@ -35,10 +39,12 @@ _LONG_UNITS = {
 
 
 def parse_time_ms(flag: str, text: str) -> int:
-    """Returns Unix milliseconds for a Unix time, or a date with a time and a zone. Raises AdminError."""
+    """Returns Unix milliseconds for a Unix time, `now`, or a time with a zone. Raises AdminError."""
     bare = " ".join(text.upper().split()).strip("\"'[]")
     if unix := re.fullmatch(r"@?([0-9]{10})(?:\.([0-9]+)|([0-9]{3}))?", bare):
         return int(unix[1] + (unix[2] or unix[3] or "").ljust(3, "0")[:3])
+    if bare == "NOW":
+        return (datetime.now(UTC) - _EPOCH) // _MILLISECOND
     if not (parts := _TIME.fullmatch(bare)):
         raise AdminError(
             f"{flag} needs a time such as {_EXAMPLE}, with colons in the time of day, "
@@ -46,12 +52,33 @@ def parse_time_ms(flag: str, text: str) -> int:
         )
     try:
         date = f"{parts['date']}{parts['year'] or ''}{parts['late_year'] or ''}".strip(" ,")
+        if not date:
+            return (_last_occurrence(parts) - _EPOCH) // _MILLISECOND
         time = _local_time(date, parts["clock"])
-        return (
-            time.replace(tzinfo=UTC) - datetime.fromtimestamp(0, UTC) - _offset(parts, time)
-        ) // _MILLISECOND
+        return (time.replace(tzinfo=UTC) - _EPOCH - _offset(parts, time)) // _MILLISECOND
     except (ValueError, OverflowError) as error:
         raise AdminError(f"{flag} cannot be {text!r}: {error}") from None
+
+
+def parse_period_ms(start: str | None, end: str | None) -> tuple[int | None, int | None]:
+    """Takes the values of --from and --to. Raises AdminError."""
+    from_ms = None if start is None else parse_time_ms("--from", start)
+    to_ms = None if end is None else parse_time_ms("--to", end)
+    if from_ms is not None and to_ms is not None and from_ms > to_ms:
+        raise AdminError(f"--from {start} is after --to {end}")
+    return from_ms, to_ms
+
+
+def _last_occurrence(parts: re.Match[str]) -> datetime:
+    """A time of day needs no zone on a machine that runs on UTC, in which the tools print their times."""
+    now = datetime.now(UTC)
+    time = _local_time(str(now.date()), parts["clock"])
+    is_utc = not (parts["sign"] or parts["zone"] or now.astimezone().utcoffset())
+    latest = now + _AHEAD_MAX
+    return (
+        latest
+        - (latest - time.replace(tzinfo=UTC) + (timedelta() if is_utc else _offset(parts, time))) % _DAY
+    )
 
 
 def _local_time(date: str, clock: str) -> datetime:

@@ -1,6 +1,7 @@
 """Tests for the times and durations that people type or paste."""
 
-from datetime import datetime
+import time as clock
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -51,7 +52,7 @@ BAD_TIMES = {
     "needs a time zone": ["2027-01-04 14:03:07", "04 Jan 2027 14:03:07.250", "4 Jan 2027 2:03 PM"],
     "several time zones": ["Mon Jan  4 14:03:07 CST 2027", "2027-01-04 14:03 IST"],
     "no known time zone": ["2027-01-04 14:03 XYZ"],
-    "whole date": ["04/01/2027 14:03Z", "4.1.2027 14:03Z", "27-01-04 14:03Z", "Jan 4 14:03:07 UTC", "14:03Z"],
+    "whole date": ["04/01/2027 14:03Z", "4.1.2027 14:03Z", "27-01-04 14:03Z", "Jan 4 14:03:07 UTC"],
     "a day and a year": ["Jan 2027 5h 14:03Z"],
     "cannot be": ["2027-13-01 14:03Z", "2027-02-30 14:03Z", "2027-01-04 25:03Z", "2027-01-04 14:03 PM CST"],
 }
@@ -91,3 +92,20 @@ def test_a_duration_is_read(text, duration_ms):
 def test_an_unclear_duration_is_refused(text, cause):
     with pytest.raises(AdminError, match=f"^--keep.*{cause}"):
         parse_duration_ms("--keep", text)
+
+
+@pytest.mark.parametrize("hours", [-22, -1, 0.5])
+def test_a_time_of_day_is_its_last_occurrence_unless_it_is_about_to_come(hours, monkeypatch):
+    time = datetime.now(UTC).replace(microsecond=0) + timedelta(hours=hours)
+    assert parse_time_ms("--at", f"{time + timedelta(hours=9):%T}+09:00") == time.timestamp() * 1000
+    try:
+        monkeypatch.setenv("TZ", "UTC")
+        clock.tzset()
+        assert parse_time_ms("--at", f"{time:%T}") == time.timestamp() * 1000
+        monkeypatch.setenv("TZ", "JST-9")
+        clock.tzset()
+        with pytest.raises(AdminError, match="needs a time zone"):
+            parse_time_ms("--at", f"{time:%T}")
+    finally:
+        monkeypatch.undo()
+        clock.tzset()
