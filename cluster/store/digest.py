@@ -58,7 +58,7 @@ def _with_value(digest: int, entry: KeyEntry, by_registers: bool = False) -> int
     value = entry.value
     digest = _mixed(digest, _TYPE_CODES.get(type_name(value), _MODULE_CODE).to_bytes(4, "big"))
     if isinstance(value, (bytes, bytearray)):
-        digest = _mixed(digest, _registers(value) if by_registers else value)
+        digest = _mixed(digest, registers_or_string(value) if by_registers else value)
     elif isinstance(value, List):
         for element in value:
             digest = _mixed(digest, element)
@@ -81,7 +81,7 @@ def _with_value(digest: int, entry: KeyEntry, by_registers: bool = False) -> int
     return digest ^ _hashed(_EXPIRY_MARKER) if entry.expire_ms else digest
 
 
-def _registers(value: bytes | bytearray) -> bytes | bytearray:
+def registers_or_string(value: bytes | bytearray) -> bytes | bytearray:
     """Returns the registers of a valid HyperLogLog, and any other string as it is."""
     try:
         return read_registers(value) if is_sketch(value) else value

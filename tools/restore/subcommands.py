@@ -8,15 +8,18 @@ from typing import Annotated
 
 import typer
 
-from starling.tools.lib.bulk.running import INCOMPLETE, RESTORE_RULES, Server, explain, rare_collections
+from starling.tools.lib.bulk.running import (
+    RESTORE_RULES,
+    Server,
+    rare_collections,
+    reporting_outcome,
+)
 from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, parse_address
 from starling.tools.lib.console.arguments import Yes, confirm
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt
-from starling.tools.lib.console.output import print_error
 from starling.tools.lib.console.times import parse_time_ms
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.preflight import with_directive
 from starling.tools.lib.nodes.slots import from_ranges, parse_range
 
 app = typer.Typer()
@@ -117,7 +120,7 @@ def restore(
     Exits with code 1 if it fails before writing anything, and 3 if it fails later. It can be run again after
     an interruption.
     """
-    from starling.tools.restore.restore import RestoreOptions
+    from starling.tools.restore.restore import Restore, RestoreOptions
     from starling.tools.restore.sources import Selection, prepared
 
     if replace and skip_existing:
@@ -129,19 +132,13 @@ def restore(
     options = RestoreOptions(
         replace, skip_unsupported, skip_existing, with_settings, keep_passwords, timeout, shift_ttls
     )
-    address, patterns, run = parse_address(where), [*map(os.fsencode, match or ())], None
-    try:
+    address, patterns = parse_address(where), [*map(os.fsencode, match or ())]
+    run: Restore | None = None
+    with reporting_outcome("restore", RESTORE_RULES, lambda: run is not None and run.has_written):
         at_ms = None if at is None else parse_time_ms("--at", at)
         selection = Selection(sources, at_ms, database, patterns, _parse_slots(slots), lost_shards)
         with sigterm_as_interrupt(), rare_collections(), prepared(address, access, selection, options) as run:
             run.run(partial(confirm, yes=yes))
-    except (AdminError, OSError, KeyboardInterrupt) as error:
-        is_interrupt = isinstance(error, KeyboardInterrupt)
-        reason = "interrupted" if is_interrupt else with_directive(explain(error, RESTORE_RULES))
-        has_written = run is not None and run.has_written
-        outcome = "The restore is incomplete; it can be run again" if has_written else "Nothing was changed"
-        print_error(f"starling: {reason}" + ("" if outcome.lower() in reason else f". {outcome}"))
-        raise typer.Exit(130 if is_interrupt else INCOMPLETE if has_written else 1) from error
 
 
 def _parse_slots(text: str | None) -> frozenset[int] | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Annotated
 
@@ -11,7 +11,9 @@ import typer
 
 from starling.cluster.node.os.heap import retain_free_memory
 from starling.tools.lib.client.connection import ServerError
-from starling.tools.lib.nodes.preflight import DeniedError
+from starling.tools.lib.console.output import print_error
+from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.preflight import DeniedError, with_directive
 
 INCOMPLETE = 3
 """The exit code of a restore or import that failed after it had begun to write."""
@@ -35,6 +37,19 @@ def explain(error: BaseException, acl_rules: str) -> str:
         "OOM": "Raise the target's maxmemory, or add shards",
     }.get(error.code if isinstance(error, ServerError) else "NOPERM" if is_denied else "")
     return str(error).rstrip(".") + (f". {advice}" if advice else "")
+
+
+@contextmanager
+def reporting_outcome(noun: str, acl_rules: str, has_written: Callable[[], bool]) -> Iterator[None]:
+    """Turns a failure into a message and an exit code, which say whether the target has been changed."""
+    try:
+        yield
+    except (AdminError, OSError, KeyboardInterrupt) as error:
+        is_interrupt = isinstance(error, KeyboardInterrupt)
+        reason = "interrupted" if is_interrupt else with_directive(explain(error, acl_rules))
+        outcome = f"The {noun} is incomplete; it can be run again" if has_written() else "Nothing was changed"
+        print_error(f"starling: {reason}" + ("" if outcome.lower() in reason else f". {outcome}"))
+        raise typer.Exit(130 if is_interrupt else INCOMPLETE if has_written() else 1) from error
 
 
 @contextmanager

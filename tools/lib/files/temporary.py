@@ -31,6 +31,19 @@ def temporary_space(what: str) -> Iterator[None]:
         raise TemporarySpaceError(what, folder, error.strerror or error) from error
 
 
+@contextmanager
+def sqlite_space(what: str) -> Iterator[None]:
+    """SQLite has another order of preference for its folder than the tempfile module."""
+    import sqlite3  # It costs the archiver memory.
+
+    try:
+        yield
+    except sqlite3.Error as error:
+        folders = (os.environ.get("SQLITE_TMPDIR"), os.environ.get("TMPDIR"), "/var/tmp", "/usr/tmp", "/tmp")
+        folder = next((each for each in folders if each and os.access(each, os.W_OK | os.X_OK)), ".")
+        raise TemporarySpaceError(what, folder, error) from error
+
+
 def discard(file: IO[bytes]) -> None:
     with suppress(OSError):  # On a full disk, closing fails to write the buffer again.
         file.close()

@@ -154,7 +154,7 @@ class Inputs:
         self.total_bytes = sum(file.rdb.size for file in self.files)
         self.database = database
         self.patterns = patterns or ([b"*"] if slots else [])
-        self.matches = _any_matcher(patterns)
+        self.matches = any_matcher(patterns)
         self._shared = shared or {}
         self.current = self.files[0]
         """The file that is being read."""
@@ -295,7 +295,7 @@ def _shift_fields(shift_ms: int, record: Record) -> Record:
     return HashRecord(record.fields, record.encoding, times)
 
 
-def _any_matcher(patterns: Sequence[bytes]) -> Callable[[bytes], bool]:
+def any_matcher(patterns: Sequence[bytes]) -> Callable[[bytes], bool]:
     if not patterns:
         return lambda _: True
     matchers = [*map(matcher, patterns)]

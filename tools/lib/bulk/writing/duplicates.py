@@ -5,16 +5,15 @@ Hashes of the keys go to a temporary SQLite database, which spills to $TMPDIR an
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from collections.abc import Iterator
-from contextlib import contextmanager
 
 from xxhash import xxh3_128_digest
 
-from starling.tools.lib.files.temporary import TemporarySpaceError
+from starling.tools.lib.files.temporary import sqlite_space
 
 _ROWS_PER_INSERT = 10_000
+_CONTENTS = "the index that finds duplicate keys"
 
 
 class Duplicates:
@@ -23,7 +22,7 @@ class Duplicates:
     def __init__(self) -> None:
         self._rows: list[tuple[bytes, int]] = []
         self._database = sqlite3.connect("")
-        with _temporary_space():
+        with sqlite_space(_CONTENTS):
             self._database.execute("CREATE TABLE keys (hash BLOB, number INTEGER)")
             self._database.execute("CREATE TABLE superseded (number INTEGER PRIMARY KEY)")
 
@@ -36,14 +35,14 @@ class Duplicates:
             self._flush()
 
     def _flush(self) -> None:
-        with _temporary_space():
+        with sqlite_space(_CONTENTS):
             self._database.executemany("INSERT INTO keys VALUES (?, ?)", self._rows)
         self._rows.clear()
 
     def finish(self) -> int:
         """Returns the number of keys that occur again later."""
         self._flush()
-        with _temporary_space():
+        with sqlite_space(_CONTENTS):
             return self._database.execute(
                 "INSERT INTO superseded SELECT number FROM keys JOIN "
                 "(SELECT hash, max(number) AS last FROM keys GROUP BY hash HAVING count(*) > 1) USING (hash) "
@@ -53,17 +52,3 @@ class Duplicates:
     def superseded(self) -> Iterator[int]:
         """Yields the numbers of the keys that occur again later, in ascending order."""
         return (number for (number,) in self._database.execute("SELECT number FROM superseded ORDER BY 1"))
-
-
-@contextmanager
-def _temporary_space() -> Iterator[None]:
-    try:
-        yield
-    except sqlite3.Error as error:
-        raise TemporarySpaceError("the index that finds duplicate keys", _folder(), error) from error
-
-
-def _folder() -> str:
-    """SQLite has another order of preference than the tempfile module."""
-    folders = (os.environ.get("SQLITE_TMPDIR"), os.environ.get("TMPDIR"), "/var/tmp", "/usr/tmp", "/tmp")
-    return next((each for each in folders if each and os.access(each, os.W_OK | os.X_OK)), ".")

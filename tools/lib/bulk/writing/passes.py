@@ -11,18 +11,17 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import chain
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
-from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.bulk.reading.inputs import Inputs, Key
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.writing import values
 from starling.tools.lib.bulk.writing.large_values import LARGE_BYTES, LargeTransfer, LargeValue, needs_pieces
 from starling.tools.lib.bulk.writing.router import Request, Sender
-from starling.tools.lib.bulk.writing.survey import Survey
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.client.connection import ServerError
 from starling.tools.lib.console.stages import Findings, Stage
@@ -35,6 +34,11 @@ _BATCH_BYTES = 2 << 20
 _IDLE_S_MAX = (1 << 31) - 1
 _KEY_BYTES = 64
 """The typical overhead of a key."""
+
+
+class Selection(Protocol):
+    def selected_keys(self) -> Iterator[tuple[int, Key]]:
+        """Yields the keys of a pass with their slots."""
 
 
 class _Exchange(NamedTuple):
@@ -75,9 +79,9 @@ class Comparison:
 class Passes:
     """Runs the passes. Each one reads the files again, and skips the keys that have expired by then."""
 
-    def __init__(self, inputs: Inputs, survey: Survey, target: Target, router: Sender) -> None:
+    def __init__(self, inputs: Inputs, selection: Selection, target: Target, router: Sender) -> None:
         self._inputs = inputs
-        self._survey = survey
+        self._selection = selection
         self._target = target
         self._router = router
 
@@ -173,7 +177,7 @@ class Passes:
     def _work(self) -> Iterator[_Batch | LargeValue]:
         batch, batch_bytes, now_ms = _Batch(0), 0, self._target.now_ms()
         room = min(_BATCH_BYTES, self._target.reply_limit.size_bytes // 4)
-        for slot, key in self._survey.selected_keys():
+        for slot, key in self._selection.selected_keys():
             if type(key) is not KeyRecord:
                 if isinstance(key, LargeKey) and not (key.expire_ms and key.expire_ms <= now_ms):
                     yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
