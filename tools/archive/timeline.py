@@ -4,26 +4,38 @@ from __future__ import annotations
 
 from starling.tools.lib.archives import names
 from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, Span, show_time
+from starling.tools.lib.archives.given_up import given_up
 from starling.tools.lib.archives.objects import hole_in
-from starling.tools.lib.archives.points import choose_shares, is_sharp_drop, stale_slots
+from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted, show_bytes, show_duration
 from starling.tools.lib.nodes.slots import show_slots
 
 
 def timeline(catalog: Catalog, now_ms: int) -> list[dict[str, str]]:
-    """Returns the periods from the oldest on, with the kinds restorable, gap, damaged and drop."""
+    """Returns the periods from the oldest on, with the kinds restorable, gap and damaged. Among them are
+    the marks flush, drop and lost.
+    """
     periods: list[dict[str, str]] = []
     before: Span | None = None
-    for span in reversed(catalog.spans()):
+    spans, losses, was_stale = catalog.spans()[::-1], given_up(catalog), frozenset[int]()
+    drops = {drop.since_ms: drop for each in spans if (drop := each.last.drop)}
+    for span in spans:
         stale = stale_slots(choose_shares(span.last.shards))
+        # A repair reassigns the slots in many steps, which share a line.
+        stale = was_stale = was_stale if stale and stale <= was_stale else stale
         kind, detail = ("damaged", span.obstacle) if span.obstacle else ("restorable", "")
         detail = detail or f"the slots {show_slots(stale)} may lack writes" * bool(stale)
         if before is not None and not before.covers(span.first.time_ms):
             periods.append(_period("gap", before.end_ms, span.first.time_ms, _cause(catalog, before, span)))
-        if before is not None and is_sharp_drop(before.last, span.first):
-            text = f"the keys fell from {before.last.keys:,} to {span.first.keys:,}"
-            periods.append(_period("drop", before.last.time_ms, span.first.time_ms, text))
+        for loss in (each for each in losses if each.serial == span.first.serial):
+            text = loss.describe("HOST:PORT", catalog.objects.location)
+            periods.append(_period("lost", loss.before.time_ms, span.first.time_ms, text))
+        drop = drops.pop(span.last.drop.since_ms, None) if span.last.drop else None
+        if drop is not None and drop.until_ms >= spans[0].first.time_ms:
+            periods.append(
+                _period("flush" if drop.is_flush else "drop", drop.since_ms, drop.until_ms, str(drop))
+            )
         if periods and (periods[-1]["kind"], periods[-1]["detail"]) == (kind, detail):
             periods[-1]["to"] = show_time(span.last.time_ms)
         else:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, now_ms, open_catalog, show_time
-from starling.tools.lib.archives.download import download, download_point
+from starling.tools.lib.archives.download import download_chosen
 from starling.tools.lib.archives.given_up import given_up
 from starling.tools.lib.archives.objects import hole_in
 from starling.tools.lib.archives.points import Point, Share, choose_shares
@@ -24,6 +24,8 @@ from starling.tools.lib.nodes.slots import ALL_SLOTS, show_slots
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage.locations import Location
 
+_RECENT_MS = 86_400_000
+
 
 @contextmanager
 def point_files(
@@ -32,7 +34,7 @@ def point_files(
     patterns: Sequence[bytes],
     *,
     with_settings: bool,
-    slots: frozenset[int] | None = None,
+    slots: frozenset[int] = ALL_SLOTS,
     check_members: Callable[[Collection[str]], None] = lambda _: None,
 ) -> Iterator[tuple[list[InputFile], Entries]]:
     """Without a time, it takes the newest point. With `slots`, it takes only the shards that have them.
@@ -40,20 +42,21 @@ def point_files(
     `check_members` gets the node ids of the archived cluster. Raises AdminError, or OSError for the storage.
     """
     catalog = open_catalog(location) if time_ms is None else _catalog_up_to(location, time_ms)
+
+    def choose() -> Point:
+        point = catalog.point_at(time_ms)
+        check_members([*point.members, *(each.state.node_id for each in point.shards)])
+        return point
+
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        if slots is None:
-            point = download_point(catalog, time_ms, Path(folder.name))
-            shares = choose_shares(point.shards)
-        else:
-            point = catalog.point_at(time_ms)
-            check_members([*point.members, *(each.state.node_id for each in point.shards)])
-            shares = [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
-            download(catalog, [each.shard for each in shares], point, Path(folder.name))
+        point = download_chosen(catalog, choose, Path(folder.name), slots)
+        shares = [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
         say(f"The restore point is {show_time(point.time_ms)}.")
         if time_ms is None:
             _warn_of_later_points(catalog, point)
+            _warn_of_drop(point)
         for each in shares:
             if each.shard.is_stale:
                 say(
@@ -61,7 +64,7 @@ def point_files(
                     f"{each.shard.address} had not answered since {show_time(each.shard.read_ms)}"
                 )
         for loss in given_up(catalog):
-            if loss.serial <= point.serial and loss.slots & (slots or ALL_SLOTS):
+            if loss.serial <= point.serial and loss.slots & slots:
                 say(f"warning: this point may lack a whole shard: {loss.describe('HOST:PORT', location)}")
         wants_shared = point.shared and with_settings
         shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
@@ -72,6 +75,15 @@ def point_files(
 def _within(share: Share, slots: frozenset[int]) -> Share:
     arriving = {slot: source for slot, source in share.arriving.items() if slot in slots}
     return Share(share.shard, share.owned & slots, arriving)
+
+
+def _warn_of_drop(point: Point) -> None:
+    if (drop := point.drop) is not None and point.time_ms - drop.until_ms < _RECENT_MS:
+        what = "a flush" if drop.is_flush else "a mass deletion"
+        say(
+            f"warning: this point comes after {what}, in which {drop}. For the data before that, pass "
+            f"--at {show_time(drop.since_ms)}, or use `starling undo` to keep the later writes too"
+        )
 
 
 def _warn_of_later_points(catalog: Catalog, point: Point) -> None:

@@ -14,6 +14,7 @@ from starling.tools.lib.client.connection import Access, Address, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.nodes.slots import ALL_SLOTS
 from starling.tools.lib.storage.locations import Location, open_location
 from starling.tools.lib.storage.remote import local_path
 from starling.tools.restore.archive_points import point_files
@@ -51,7 +52,7 @@ def prepared(
                 at_ms,
                 patterns,
                 with_settings=options.with_settings,
-                slots=slots,
+                slots=slots or ALL_SLOTS,
                 check_members=check,
             )
             files, shared = stack.enter_context(found)

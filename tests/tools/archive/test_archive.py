@@ -56,7 +56,8 @@ def test_a_flush_can_be_undone_in_all_databases(source, archiver, restore, starl
     client.flushall()
     running.mark(tick(source))
     running.stop()
-    assert "drop: the keys fell from 53 to" in starling("archive", "list", running.place).out
+    assert "flush: the keys fell from 53 to" in starling("archive", "list", running.place).out
+    assert "warning: this point comes after a flush" in restore(running.place)
     restore(running.place, "--at", before)
     restored = restore.client(db=3)
     assert (restored.get("k"), restored.pexpiretime("k"), restore.client().dbsize()) == (b"1", 4 * 10**12, 51)

@@ -14,6 +14,7 @@ from ipaddress import ip_address
 from typing import Any, TypeVar
 
 from starling.protocol.archiving import POINT_OPTION, NodeState
+from starling.tools.lib.archiver.opening import Cluster
 from starling.tools.lib.archiver.outside import Copy, Feed, View
 from starling.tools.lib.archives.objects import Objects
 from starling.tools.lib.bulk.reading import shared_state
@@ -64,7 +65,7 @@ class Connections:
         The nodes keep no record of this archiver, which may yet be refused.
         """
         nodes = self._nodes
-        entry = self._state(self._clients[nodes.entry], "none")
+        entry = node_state(self._clients[nodes.entry], "none")
         view = self._view(None)
         return view, [entry], "" if nodes.is_cluster else _installation(nodes.client(nodes.entry))
 
@@ -72,21 +73,10 @@ class Connections:
         return self._spawn(partial(self._read_node, address, "none" if lag_ms is None else lag_ms))
 
     def _read_node(self, address: Address, lag: int | str) -> NodeState:
-        state = self._state(self._clients[address], lag)
+        state = node_state(self._clients[address], lag)
         # Outside a cluster, nothing says whether a replica was promoted or only detached.
         state.is_primary &= self._nodes.is_cluster or address == self._nodes.entry
         return state
-
-    @staticmethod
-    def _state(client: Client, lag: int | str) -> NodeState:
-        try:
-            return NodeState.decode(client.call("REPLCONF", POINT_OPTION, lag))
-        except ServerError as error:
-            if error.code != "ERR" or "starling_version" in info(client, "server"):
-                raise
-        except (ValueError, TypeError):
-            pass
-        raise AdminError(f"{show(client.address)} cannot be archived: it is not Starling")
 
     def read_cluster(self, shared_version: int | None) -> Future[View]:
         return self._spawn(partial(self._view, shared_version))
@@ -119,7 +109,7 @@ class Connections:
             with closing(SnapshotConnection(address, self._nodes.access, timeout_s=_HANDSHAKE_S)) as node:
                 feed.start.set_result(start := node.resume(after, tick, archive))
                 for data in node.stream(tick) if start else ():
-                    feed.chunks.append(data)
+                    feed.chunks.append((data, int(time.monotonic() * 1000)))
                     while len(feed.chunks) >= _CHUNKS_MAX and feed.is_open:
                         time.sleep(_POLL_S)
         except AdminError as error:
@@ -144,7 +134,7 @@ class Connections:
             on_failure.callback(discard, file := tempfile.TemporaryFile())  # noqa: SIM115
             node.prepare(diskless=True)
             end_s = time.monotonic() + _CATCH_UP_S
-            while self._state(node, "none").offset < after.offset and time.monotonic() < end_s:
+            while node_state(node, "none").offset < after.offset and time.monotonic() < end_s:
                 time.sleep(_POLL_S)
             node.await_fork(tick)
             position, digest = node.start(tick), sha256()
@@ -159,6 +149,24 @@ class Connections:
 
     def use_storage(self, objects: Objects, job: Callable[[Objects], _T]) -> Future[_T]:
         return self._spawn(partial(job, objects))
+
+
+def recognize(nodes: Nodes) -> Cluster:
+    """Returns what tells whether an archive is that of these nodes."""
+    entry = nodes.client(nodes.entry)
+    members = [each.id for each in nodes.layout().members] if nodes.is_cluster else [_installation(entry)]
+    return Cluster([node_state(entry, "none")], members)
+
+
+def node_state(client: Client, lag: int | str) -> NodeState:
+    try:
+        return NodeState.decode(client.call("REPLCONF", POINT_OPTION, lag))
+    except ServerError as error:
+        if error.code != "ERR" or "starling_version" in info(client, "server"):
+            raise
+    except (ValueError, TypeError):
+        pass
+    raise AdminError(f"{show(client.address)} cannot be archived: it is not Starling")
 
 
 def _installation(client: Client) -> str:

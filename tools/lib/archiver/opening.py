@@ -90,9 +90,7 @@ def _continued(
     else:
         raise AdminError(f"no segment in {objects.location} can be read; choose another location")
     last, number = whole.summary.edges[-1], newest[0].last + 1
-    if set(cluster.members).isdisjoint(last.members) and not any(
-        _has_history(each, last) for each in cluster.states
-    ):
+    if not is_archive_of(cluster, last):
         raise AdminError(
             f"{objects.location} is the archive of another cluster or server; choose another location"
         )
@@ -112,6 +110,11 @@ def _require_conditional_writes(objects: Objects) -> None:
         raise AdminError(
             f"{objects.location} overwrites objects despite If-None-Match, so it cannot hold an archive"
         )
+
+
+def is_archive_of(cluster: Cluster, last: Point) -> bool:
+    is_named = not set(cluster.members).isdisjoint(last.members)
+    return is_named or any(_has_history(each, last) for each in cluster.states)
 
 
 def _has_history(state: NodeState, last: Point) -> bool:

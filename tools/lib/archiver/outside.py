@@ -40,8 +40,8 @@ class Feed:
 
     start: Future[Position | None] = field(default_factory=Future)
     """Where the stream begins, or None if the node cannot continue at the requested position."""
-    chunks: deque[bytes] = field(default_factory=deque)
-    """What has arrived. Nothing more is read while many chunks wait."""
+    chunks: deque[tuple[bytes, int]] = field(default_factory=deque)
+    """What has arrived, and when on the monotonic clock. Nothing more is read while many chunks wait."""
     is_open: bool = True
     """The recorder clears it to close the connection."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import pairwise
 
 from starling.protocol import slot_records
 from starling.protocol.archiving import ALIASES_DIRECTIVE, NodeState
@@ -37,6 +38,8 @@ class Stream:
         self._feed: Feed | None = None
         self._attempt: tuple[Address, NodeState] | None = None
         self._buffer, self._tail = bytearray(), b""
+        self._arrivals: dict[int, int] = {}
+        """For each millisecond of the buffer, the offset that the stream had then reached."""
         self._changes = [last.state.offset] * (last.stream_end > last.state.offset)
         """The offsets after `last` at which slots may have begun to move."""
         self._counted: NodeState | None = None
@@ -79,7 +82,7 @@ class Stream:
         if (feed := self._feed) is not None and self._attempt is None:
             was_open = feed.is_open
             while feed.chunks and len(self._buffer) <= BUFFER_BYTES_MAX:
-                self._keep(feed.chunks.popleft())
+                self._keep(*feed.chunks.popleft())
             if not (was_open or feed.chunks):
                 self.stop()
 
@@ -114,16 +117,18 @@ class Stream:
                 self.last.state.offset, self.last.state.importing = start.offset, {}
             self.stored = min(self.stored, start.offset)
             self._changes = [each for each in self._changes if each < start.offset] + [start.offset]
+        self._arrivals = {at_ms: min(end, start.offset) for at_ms, end in self._arrivals.items()}
         del self._buffer[start.offset - self.stored :]
         self.replication_id, self.received = start
 
-    def _keep(self, data: bytes) -> None:
+    def _keep(self, data: bytes, arrived_ms: int) -> None:
         text, at = self._tail + data, -1
         while (at := text.find(slot_records.PREFIX, at + 1)) >= 0:
             self._changes.append(self.received - len(self._tail) + at)
         self._tail = text[1 - len(slot_records.PREFIX) :]
         self._buffer += data
         self.received += len(data)
+        self._arrivals[arrived_ms] = self.received
 
     def drop_snapshots(self) -> None:
         self.snapshot = self.earlier = None
@@ -163,7 +168,10 @@ class Stream:
 
     def take(self, shard: ShardPoint) -> tuple[ShardPoint, Piece]:
         """Returns the shard as a point records it, and all that has arrived since the last point."""
-        piece = Piece(shard.stream, self.stored, bytes(self._buffer))
+        sizes = [end - start for start, end in pairwise((self.stored, *self._arrivals.values()))]
+        times_ms = [end - start for start, end in pairwise((self._context.now.monotonic_ms, *self._arrivals))]
+        piece = Piece(shard.stream, self.stored, bytes(self._buffer), sizes, times_ms)
+        self._arrivals = {}
         recorded = replace(
             shard,
             stream_id=self.replication_id,

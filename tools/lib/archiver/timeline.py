@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from starling.tools.lib.archiver.context import Context
+from starling.tools.lib.archiver.drops import Drops
 from starling.tools.lib.archiver.shards import Shards
 from starling.tools.lib.archiver.uploads import Uploads
 from starling.tools.lib.archives import names
 from starling.tools.lib.archives.catalog import IDLE_MS
-from starling.tools.lib.archives.points import Point, ShardPoint, is_sharp_drop
+from starling.tools.lib.archives.points import Point, ShardPoint
 
 
 class Timeline:
@@ -23,6 +24,7 @@ class Timeline:
         """When the newest restore point last had all writes."""
         self._clock, self._shards, self._uploads = context.clock, shards, uploads
         self._last, self._interval_ms = last, interval_ms
+        self._drops = Drops(last)
         self._run_traits: tuple[object, ...] = ()
         self._shared, self._shared_ms = last.shared if last else "", 0
         self._shared_data: bytes | None = None
@@ -70,9 +72,10 @@ class Timeline:
         if is_due or (has_lost or begins_gap if problem else is_new_run or not self._is_unchanged(shards)):
             point = self._point(shards, time_ms, problem, needs)
             point.is_final = is_final
-            if is_new_run or (last is not None and is_sharp_drop(last, point)):
-                point.run, self._run_traits = point.run + 1, traits
             point.shards, pieces = self._shards.take(shards)
+            point.drop = self._drops.newest(point)
+            if is_new_run or _drop_ms(point) != _drop_ms(last):
+                point.run, self._run_traits = point.run + 1, traits
             self._uploads.add_point(point, pieces)
             self._last = point
         if not problem:
@@ -111,3 +114,7 @@ class Timeline:
         )
         point.needs = min(point.first, needs)
         return point
+
+
+def _drop_ms(point: Point | None) -> int:
+    return point.drop.since_ms if point and point.drop else 0

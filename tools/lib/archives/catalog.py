@@ -161,6 +161,23 @@ class Catalog:
             later = first
         return spans
 
+    def gaps(self, from_ms: int, to_ms: int) -> list[tuple[int, int]]:
+        """Returns the start and end of each time between two spans that overlaps a period."""
+        pairs = (
+            each for each in pairwise(reversed(self.spans())) if not each[0].covers(each[1].first.time_ms)
+        )
+        found = ((before.end_ms, after.first.time_ms) for before, after in pairs)
+        return [each for each in found if min(each) < to_ms and max(each) > from_ms]
+
+    def start_of_reading(self, time_ms: int) -> Point:
+        """Returns a point from which all streams can be parsed, up to a time if there is one."""
+        if not (spans := self.spans()):
+            raise AdminError("the archive has no restore point yet")
+        earlier = [each for each in spans if each.first.time_ms <= time_ms]
+        whole = (each for each in earlier if not any(shard.is_stale for shard in each.last.shards))
+        span = next(whole, earlier[0] if earlier else None)
+        return spans[-1].first if span is None else self.last_in(span, attrgetter("time_ms"), time_ms)
+
     def _usable(self, point: Point) -> tuple[list[ShardPoint], str]:
         """Returns the shards with the snapshots to use, and what keeps the point from being restored."""
         shards, obstacles = [], {}

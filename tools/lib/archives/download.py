@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import BinaryIO
@@ -19,21 +19,28 @@ from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.lib.nodes.slots import ALL_SLOTS
 
 BASE, STREAM = "base.rdb", "stream.aof"
 MANIFEST = f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n"
 
 
-def download_point(catalog: Catalog, time_ms: int | None, folder: Path) -> Point:
-    """Like Catalog.point_at(), but downloads the point too. After damage, it chooses again."""
+def download_chosen(
+    catalog: Catalog, choose: Callable[[], Point], folder: Path, slots: frozenset[int] = ALL_SLOTS
+) -> Point:
+    """Downloads the shards that have some of the slots, and returns their point.
+
+    After damage, it chooses again.
+    """
     while True:
-        point = catalog.point_at(time_ms)
+        point = choose()
         try:
-            download(catalog, [each.shard for each in choose_shares(point.shards)], point, folder)
+            shards = [each.shard for each in choose_shares(point.shards) if each.slots & slots]
+            download(catalog, shards, point, folder)
             return point
         except BadObjectError as error:
             catalog.note(error)
-            if catalog.point_at(time_ms) == point:
+            if choose() == point:
                 raise
         for each in folder.iterdir():
             shutil.rmtree(each)

@@ -9,7 +9,6 @@ from functools import lru_cache
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
 
-_DROP_KEYS_MIN = 10
 _slots_of = lru_cache(maxsize=8)(from_ranges)
 
 
@@ -53,6 +52,20 @@ class ShardPoint:
         return _slots_of(tuple(map(tuple, self.state.slots)))
 
 
+@dataclass(frozen=True, slots=True)
+class Drop:
+    """A flush, or the loss of many keys. The data was still whole at `since_ms`."""
+
+    since_ms: int
+    until_ms: int
+    keys_before: int
+    keys_after: int
+    is_flush: bool
+
+    def __str__(self) -> str:
+        return f"the keys fell from {self.keys_before:,} to {self.keys_after:,}"
+
+
 @dataclass(slots=True)
 class Point:
     """What the archiver found at one time. Unless it has a `problem`, it is a restore point."""
@@ -82,6 +95,8 @@ class Point:
     """The archiver has stopped after it."""
     damaged: dict[str, str] = field(default_factory=dict)
     """The stamp of each object in which the archiver has found a wrong checksum."""
+    drop: Drop | None = None
+    """The last one so far. A new one begins a run."""
 
     @property
     def snapshots(self) -> list[Snapshot]:
@@ -100,11 +115,6 @@ class Point:
     def tolerance_ms(self) -> int:
         """A longer time without a restore point is a gap."""
         return 2 * self.interval_ms + 1000
-
-
-def is_sharp_drop(before: Point, after: Point) -> bool:
-    dropped = before.keys - after.keys
-    return not (before.problem or after.problem) and dropped > max(before.keys // 4, _DROP_KEYS_MIN)
 
 
 @dataclass(slots=True)

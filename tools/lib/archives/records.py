@@ -5,11 +5,11 @@ Readers ignore unknown members, so a later release can add some.
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.archives import names
-from starling.tools.lib.archives.points import Point, ShardPoint, Snapshot
+from starling.tools.lib.archives.points import Drop, Point, ShardPoint, Snapshot
 
 
 class SnapshotRecord(TypedDict):
@@ -45,6 +45,16 @@ class ShardRecord(TypedDict):
     keys: int
     flushes: int
     deletions: int
+    database: NotRequired[int]
+    hidden_slots: NotRequired[list[list[int]]]
+
+
+class DropRecord(TypedDict):
+    since_ms: int
+    until_ms: int
+    keys_before: int
+    keys_after: int
+    is_flush: bool
 
 
 class PointRecord(TypedDict):
@@ -63,6 +73,7 @@ class PointRecord(TypedDict):
     members: list[str]
     shared: str
     shards: list[ShardRecord]
+    drop: NotRequired[DropRecord | None]
 
 
 def to_record(point: Point) -> PointRecord:
@@ -82,6 +93,7 @@ def to_record(point: Point) -> PointRecord:
         members=point.members,
         shared=point.shared,
         shards=[*map(_shard_record, point.shards)],
+        drop=_drop_record(point.drop) if point.drop else None,
     )
 
 
@@ -103,6 +115,29 @@ def from_record(record: PointRecord) -> Point:
         members=record["members"],
         shared=record["shared"] and _checked(record["shared"], names.SHARED),
         shards=[*map(_shard, record["shards"])],
+        drop=_drop(record.get("drop")),
+    )
+
+
+def _drop_record(drop: Drop) -> DropRecord:
+    return DropRecord(
+        since_ms=drop.since_ms,
+        until_ms=drop.until_ms,
+        keys_before=drop.keys_before,
+        keys_after=drop.keys_after,
+        is_flush=drop.is_flush,
+    )
+
+
+def _drop(record: DropRecord | None) -> Drop | None:
+    if record is None:
+        return None
+    return Drop(
+        record["since_ms"],
+        record["until_ms"],
+        record["keys_before"],
+        record["keys_after"],
+        record["is_flush"],
     )
 
 
@@ -132,6 +167,8 @@ def _shard_record(shard: ShardPoint) -> ShardRecord:
         keys=state.keys,
         flushes=shard.flushes,
         deletions=shard.deletions,
+        database=state.database,
+        hidden_slots=state.hidden_slots,
     )
 
 
@@ -153,6 +190,8 @@ def _shard(record: ShardRecord) -> ShardPoint:
         databases=record["databases"],
         settings=record["settings"],
         keys=record["keys"],
+        database=record.get("database", -1),
+        hidden_slots=record.get("hidden_slots", []),
     )
     return ShardPoint(
         stream=record["stream"],

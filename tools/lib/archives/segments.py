@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
@@ -42,6 +42,9 @@ class Piece(NamedTuple):
     stream: str
     offset: int
     data: bytes
+    sizes: Sequence[int] = ()
+    times_ms: Sequence[int] = ()
+    """The parts in which it has arrived. Each time counts from the one before, or from the point."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,12 +90,21 @@ class Segments:
             for arrived, pieces in map(json.loads, _lines(self.piece_lines)):
                 if arrived > serial:
                     return
-                for stream, offset, size in pieces:
+                for stream, offset, size, *_ in pieces:
                     for start in range(0, size, _CHUNK_BYTES):
-                        wanted = min(size - start, _CHUNK_BYTES)
-                        if len(data := body.read(wanted)) < wanted:
-                            raise DamagedError("its pieces have the wrong size")
-                        yield Piece(stream, offset + start, data)
+                        yield Piece(stream, offset + start, _read(body, min(size - start, _CHUNK_BYTES)))
+
+    def points_with_pieces(self) -> Iterator[tuple[Point, list[Piece]]]:
+        """Yields each point with the whole pieces that have arrived since the one before."""
+        body, lines = _reader(self.body), map(json.loads, _lines(self.piece_lines))
+        with _as_damage():
+            arrived, index = next(lines, (0, []))
+            for point in self.points():
+                pieces = []
+                if arrived == point.serial:
+                    pieces = [Piece(name, at, _read(body, size), *rest) for name, at, size, *rest in index]
+                    arrived, index = next(lines, (0, []))
+                yield point, pieces
 
 
 class Builder:
@@ -105,7 +117,7 @@ class Builder:
         self._body: list[bytes] = []
 
     def add_point(self, point: Point, pieces: list[Piece]) -> None:
-        index = [(each.stream, each.offset, len(each.data)) for each in pieces]
+        index = [(each.stream, each.offset, len(each.data), each.sizes, each.times_ms) for each in pieces]
         body = _compress(b"".join(each.data for each in pieces)) if pieces else b""
         self._add([point], [_line(to_record(point))], [_line([point.serial, index])] * bool(pieces), body)
 
@@ -215,6 +227,12 @@ def _lines(frames: bytes) -> Iterator[bytes]:
     with _as_damage():
         while line := reader.readline(_LINE_BYTES_MAX):
             yield line
+
+
+def _read(body: io.BufferedReader, size: int) -> bytes:
+    if len(data := body.read(size)) < size:
+        raise DamagedError("its pieces have the wrong size")
+    return data
 
 
 def _compress(data: bytes) -> bytes:

@@ -93,12 +93,13 @@ class Node:
         self.state = NodeState(True, name, 0, node_id=name, slots=[[*slots]], config_epoch=ord(name))
         self.address, self.stream, self.feeds = (name, 1), bytearray(), []
         self.answers, self.skew_ms, self.flags = True, 0, frozenset({"master"})
+        self.now, self.early_ms = Now(), 0
 
     def write(self, *argv):
         self.stream += (data := encode_command(argv))
         self.state.offset = len(self.stream)
         for each in self.feeds:
-            each.chunks.append(data)
+            each.chunks.append((data, self.now.monotonic_ms - self.early_ms))
 
 
 class World:
@@ -111,9 +112,9 @@ class World:
         self.lag_ms, self.log, self.shared = None, [], b""
         self._tokens, self._slow = count(), deque()
 
-    def start(self, keep_ms=None):
+    def start(self, keep_ms=None, new_id="id"):
         cluster = Cluster([], [each.state.node_id for each in self.nodes])
-        opened = open_archive(self.storage, in_turn, cluster, keep_ms, "id", self.say)
+        opened = open_archive(self.storage, in_turn, cluster, keep_ms, new_id, self.say)
         self._set_clocks()
         self.recorder = Recorder(self, self.now, Spool(), opened, self._view(), "", self.interval_ms)
         return self
@@ -148,7 +149,7 @@ class World:
         }
         starts = {each.stream: each.snapshot.offset for each in shards}
         for _, whole in catalog.read(min(each.snapshot.first for each in shards), point.number):
-            for stream, offset, piece in whole.pieces(point.serial):
+            for stream, offset, piece, *_ in whole.pieces(point.serial):
                 if stream in data and offset + len(piece) > starts[stream]:
                     assert offset <= len(data[stream])
                     data[stream][offset:] = piece
@@ -197,8 +198,8 @@ class World:
         node, feed = self._node(address), Feed()
         offset = len(node.stream) if after is None else after.offset
         feed.start.set_result(Position(node.state.replication_id, offset))
-        feed.chunks.append(bytes(node.stream[offset:]))
-        node.feeds = [feed]
+        feed.chunks.append((bytes(node.stream[offset:]), self.now.monotonic_ms))
+        node.feeds, node.now = [feed], self.now
         return feed
 
     def copy_shard(self, address, after, _is_wanted):

@@ -116,6 +116,22 @@ def test_an_unmounted_disk_gets_a_whole_archive_and_so_does_its_return():
         assert "archive.json" in world.storage and catalog.objects.keep_ms() == 3_600_000
 
 
+def test_an_archiver_that_started_before_its_disk_was_mounted_ends_and_then_continues():
+    world = World().start()
+    world.run(3)
+    mounted, identity = dict(world.storage), world.catalog().objects.identity
+    world.storage.clear()
+    world.start(new_id="of the empty folder").run(5)
+    world.storage.clear()
+    world.storage.update(mounted)
+    with pytest.raises(AdminError, match="now holds another archive"):
+        world.run(20)
+    world.start().run(5)
+    assert world.catalog().objects.identity == identity
+    assert world.last_write_ms() == world.time_ms
+    assert world.last_write_ms(START_MS + 3500) == START_MS + 3000
+
+
 def test_an_older_snapshot_stands_in_for_a_lost_one():
     world = World().start(keep_ms=20_000)
     world.run(28)
