@@ -6,6 +6,7 @@ The modules that do the work are imported on use, so that the other subcommands 
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Annotated
@@ -14,10 +15,10 @@ import typer
 
 from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, Client, ServerError, parse_address
-from starling.tools.lib.console.arguments import Yes
+from starling.tools.lib.console.arguments import ArchivePlace, Yes
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt, stop_requests
 from starling.tools.lib.console.output import print_data, say
-from starling.tools.lib.console.times import parse_duration_ms
+from starling.tools.lib.console.times import parse_duration_ms, parse_period_ms
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
 
@@ -36,8 +37,6 @@ _INTERVAL_MS = range(100, 30_001)
 _KEEP_MS_MIN = 1000
 _FAULTS_SHOWN = 20
 
-LocationText = Annotated[str, typer.Argument(metavar="DIR|URL", help="The archive's directory or s3:// URL.")]
-
 
 @archive.command("run")
 @with_access
@@ -46,7 +45,7 @@ def run(
         str,
         typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, or a server."),
     ],
-    place: LocationText,
+    place: ArchivePlace,
     keep: Annotated[
         str | None,
         typer.Option(
@@ -85,10 +84,10 @@ def run(
 
 @archive.command("list")
 def list_(
-    place: LocationText,
+    place: ArchivePlace,
     as_json: Annotated[bool, typer.Option("--json", help="Print the periods as JSON.")] = False,
 ) -> None:
-    """Show the times that can be restored. Gaps and sharp drops in the number of keys are marked."""
+    """Show the times that can be restored. Gaps, flushes and mass deletions are marked."""
     from starling.tools.archive.timeline import show_timeline, timeline
     from starling.tools.lib.archives.catalog import now_ms
 
@@ -99,9 +98,47 @@ def list_(
             show_timeline(catalog, now_ms())
 
 
+@archive.command("log")
+def log(
+    place: ArchivePlace,
+    start: Annotated[
+        str | None,
+        typer.Option("--from", metavar="TIME", help="The period's start. By default, it lasts an hour."),
+    ] = None,
+    end: Annotated[
+        str | None,
+        typer.Option("--to", metavar="TIME", help="The period's end, by default the newest point."),
+    ] = None,
+    match: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="PATTERN", help="Show only writes to keys that match this glob. Can be repeated."
+        ),
+    ] = None,
+    command: Annotated[
+        list[str] | None, typer.Option(metavar="NAME", help="Show only this command. Can be repeated.")
+    ] = None,
+    summary: Annotated[bool, typer.Option("--summary", help="Print only the summary.")] = False,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print a line of JSON for each write, or one for the summary.")
+    ] = False,
+) -> None:
+    """Print the writes of a period, and count them by time, command and key prefix."""
+    from starling.tools.archive.log import period, selected, show_log
+    from starling.tools.archive.summary import Summary
+    from starling.tools.lib.bulk.running import rare_collections
+
+    wanted_ms = parse_period_ms(start, end)
+    names = {os.fsencode(each).upper() for each in command or ()}
+    with _catalog(place) as catalog, rare_collections():
+        from_ms, to_ms = period(catalog, *wanted_ms)
+        batches = selected(catalog, from_ms, to_ms, [*map(os.fsencode, match or ())], names)
+        show_log(batches, Summary(from_ms, to_ms), only_summary=summary, as_json=as_json)
+
+
 @archive.command("verify")
 def verify(
-    place: LocationText,
+    place: ArchivePlace,
     max_age: Annotated[
         str, typer.Option(metavar="DURATION|off", help="Fail if the newest restore point is older than this.")
     ] = "90s",
@@ -125,7 +162,7 @@ def verify(
 
 @archive.command("keep")
 def keep_(
-    place: LocationText,
+    place: ArchivePlace,
     duration: Annotated[str, typer.Argument(help="How long restore points are kept, such as 36h or 7d.")],
     yes: Yes = False,
 ) -> None:
@@ -156,5 +193,7 @@ def _catalog(place: str) -> Iterator[Catalog]:
 def _storage_errors(place: str) -> Iterator[None]:
     try:
         yield
+    except BrokenPipeError:  # The reader of the output has ended, which typer handles.
+        raise
     except OSError as error:
         raise AdminError(f"cannot use {place}: {error.strerror or error}") from error

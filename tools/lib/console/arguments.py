@@ -13,6 +13,7 @@ EntryNode = Annotated[
     str,
     typer.Argument(metavar="HOST:PORT", help="Any node of the cluster, also as a redis:// URL."),
 ]
+ArchivePlace = Annotated[str, typer.Argument(metavar="DIR|URL", help="The archive's directory or s3:// URL.")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 ConfirmLoss = Callable[[Sequence[str], str], None]
 """confirm_loss() with the value of --yes."""
