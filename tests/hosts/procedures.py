@@ -28,6 +28,7 @@ LOST_SHARD = "procedures/lost-shard.md"
 REPLACE = "procedures/replace.md"
 SCHEMA = "procedures/schema.md"
 STOP_AND_START = "procedures/restart.md", "Stop and start the whole cluster"
+UNDO = "procedures/undo-deploy.md"
 WAIT = "starling status a:7000 --wait --timeout 120"
 
 
@@ -197,25 +198,47 @@ def archiving(site, flags=""):
     assert "archive" not in site.shell(f"starling status a:7000 {flags}").lower()
 
 
+def _logged(site, *commands):
+    """Returns the times of the first and the last of these writes, as the procedures' variables."""
+    flags = "".join(f" --command {each}" for each in commands)
+    lines = site.shell(f'starling archive log "$archive" --json{flags}').splitlines()
+    return {"first": json.loads(lines[0])["time"], "last": json.loads(lines[-1])["time"]}
+
+
 def undo_a_deploy(site):
-    keys = [f"cart:{number}" for number in range(1, 5)]
+    keys, procedure = [f"cart:{number}" for number in range(1, 5)], (UNDO, "Undo a bad deploy")
+    with archiving(site), repeating(site.write, 0.05):
+        for key in keys[:3]:
+            assert site.call("a", "SET", key, "good") == ["OK"]
+        _await_point(site)
+        for key in (keys[0], keys[1], keys[3]):
+            assert site.call("a", "APPEND", key, "bad")[0].isdigit()
+        _await_point(site)
+        assert site.call("a", "SET", keys[1], "later") == ["OK"]
+        site.follow(*procedure, 1, archive="archive")
+        site.follow(*procedure, 2, typed="y", **_logged(site, "APPEND"))
+        assert site.call("b", "MGET", *keys[:3]) == ["good", "later", "good"]
+        assert site.call("b", "EXISTS", keys[3]) == ["0"]
+
+
+def undo_a_flush_and_a_mass_deletion(site):
+    orders = [f"order:{number}" for number in range(300)]
     with archiving(site):
-        assert site.call("a", "MSET", keys[0], "apples", keys[1], "pears", keys[2], "plums") == ["OK"]
-        written = datetime.now(UTC)
-
-        def newest_point():
-            periods = json.loads(site.shell('starling archive list "$archive" --json'))["periods"]
-            return periods[-1]["to"]
-
-        until("a later point", lambda: site.write() and datetime.fromisoformat(newest_point()) > written)
-        before = newest_point()
-        assert site.call("a", "MSET", keys[0], "bad", keys[3], "new") == ["OK"]
-        assert site.call("a", "DEL", keys[1]) == ["1"]
+        site.shell("seq 0 299 | sed 's/.*/SET order:& 1/' | redis-cli -h a -p 6379 > /dev/null")
         assert site.write()
-        procedure = "procedures/undo-deploy.md", "Restore the damaged keys"
-        site.follow(*procedure, 2, 3, archive="archive", before=before)
-        site.follow(*procedure, 4, 5, typed="y")
-        assert site.call("b", "MGET", *keys) == ["apples", "pears", "plums", "new"]
+        _await_point(site)
+        assert site.call("a", "FLUSHALL") == ["OK"]
+        with repeating(site.write, 0.05):
+            _await_point(site)
+            site.follow(UNDO, "Undo a flush", 1, archive="archive")
+            site.follow(UNDO, "Undo a flush", 2, typed="y", **_logged(site, "FLUSHALL"))
+            assert site.call("a", "DEL", *orders) == ["300"]
+            _await_point(site)
+            site.follow(UNDO, "Undo a mass deletion", 1, archive="archive")
+            periods = json.loads(site.shell('starling archive list "$archive" --json'))["periods"]
+            (drop,) = (each for each in periods if each["kind"] == "drop")
+            site.follow(UNDO, "Undo a mass deletion", 2, typed="y", first=drop["from"], last=drop["to"])
+        assert site.call("b", "EXISTS", *orders) == ["300"]
 
 
 def restore_the_whole_cluster(site):

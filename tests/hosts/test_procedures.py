@@ -56,6 +56,12 @@ def test_undo_a_bad_deploy(site):
         procedures.undo_a_deploy(site)
 
 
+@on("cache-6")
+def test_undo_a_flush_and_a_mass_deletion(site):
+    procedures.undo_a_flush_and_a_mass_deletion(site)
+    assert not site.missing()
+
+
 @on("durable-3")
 def test_the_restricted_archiver_works_with_tls(site):
     flags = procedures.turn_on_tls(site)

@@ -58,6 +58,7 @@ GROUPS = {
         Subcommand(
             "restore", "restore.subcommands", "Load a backup, an archive or RDB files into a cluster."
         ),
+        Subcommand("undo", "undo.subcommands", "Take back the writes of a period, from an archive."),
         Subcommand("import", "importing.subcommands", "Move in the data of a running cluster or server."),
         Subcommand(
             "check-aof",
@@ -75,6 +76,6 @@ GROUPS = {
 SUBCOMMANDS = {each.name: each for group in GROUPS.values() for each in group}
 CONNECTING = {
     *(name for name, each in SUBCOMMANDS.items() if each.module in (_ADMIN, _AUTOPILOT, _SETTINGS)),
-    *("top", "dashboard", "chaos", "archive", "backup", "restore", "import"),
+    *("top", "dashboard", "chaos", "archive", "backup", "restore", "undo", "import"),
 }
 """The subcommands that take the connection flags."""

@@ -1,0 +1,170 @@
+"""`starling archive log`, the marks of `list`, and the ends of a period, on virtual time."""
+
+import json
+from random import Random
+
+import pytest
+
+from starling.protocol.archiving import MOVED_DEL
+from starling.protocol.resp.inline import split_args
+from starling.tools.archive.log import period, selected, show_log
+from starling.tools.archive.summary import Summary
+from starling.tools.archive.timeline import timeline
+from starling.tools.lib.archives.catalog import show_time
+from starling.tools.lib.archives.writes import written_keys
+from starling.tools.lib.errors import AdminError
+from starling.tools.undo.period import boundary
+from tests.tools.lib.archiver.fakes import World
+
+
+@pytest.fixture
+def world():
+    world = World(shards=2).start()
+    for node in world.nodes:
+        node.state.database, node.state.keys = 0, 50_000
+    world.run(3)
+    return world
+
+
+@pytest.fixture
+def log(world, capsys):
+    def run(from_ms=None, to_ms=None, patterns=(), names=(), only_summary=False, as_json=False):
+        catalog = world.catalog()
+        times_ms = period(catalog, from_ms, to_ms)
+        batches = selected(catalog, *times_ms, patterns, names)
+        show_log(batches, Summary(*times_ms), only_summary=only_summary, as_json=as_json)
+        return capsys.readouterr().out.splitlines()
+
+    return run
+
+
+def write_at(node, after_ms, *argv):
+    node.early_ms = -after_ms
+    node.write(*argv)
+    node.early_ms = 0
+
+
+def test_writes_have_their_times_and_databases(world, log):
+    start_ms, (a, b) = world.time_ms, world.nodes
+    write_at(a, 300, b"set", b"cart:1", b'"\\\r\n\t\a\b\xff \\x07')
+    write_at(a, 500, b"SELECT", b"3")
+    write_at(a, 500, b"DEL", b"x", b"cart:2")
+    write_at(b, 400, b"MULTI")
+    write_at(b, 400, b"XGROUP", b"CREATE", b"cart:3", b"g", b"0")
+    write_at(b, 400, b"EXEC")
+    write_at(b, 450, MOVED_DEL, b"cart:4")
+    write_at(b, 450, b"RESTORE-ASKING", b"cart:5", b"0", b"")
+    world.run(2)
+    assert log(patterns=[b"cart:*"])[:4] == [
+        rf'{show_time(start_ms + 300)} [0 a:1] "SET" "cart:1" "\"\\\r\n\t\a\b\xff \\x07"',
+        f'{show_time(start_ms + 400)} [0 b:1] "XGROUP" "CREATE" "cart:3" "g" "0"',
+        f'{show_time(start_ms + 500)} [3 a:1] "DEL" "x" "cart:2"',
+        "3 writes.",
+    ]
+    assert [*map(json.loads, log(start_ms + 500, start_ms + 500, as_json=True))] == [
+        {"time": show_time(start_ms + 500), "database": 3, "node": "a:1", "command": ["DEL", "x", "cart:2"]}
+    ]
+
+
+def test_any_bytes_can_be_read_back(world, log):
+    random = Random(1)
+    commands = [[b"RPUSH", b"", *(random.randbytes(size) for size in (0, 1, 9, 70_000))] for _ in range(3)]
+    for each in commands:
+        world.nodes[0].write(*each)
+    world.run(1)
+    assert [split_args(each.encode())[3:] for each in log(names=[b"RPUSH"])[:3]] == commands
+    lines = map(json.loads, log(names=[b"RPUSH"], as_json=True))
+    assert [[arg.encode(errors="surrogateescape") for arg in each["command"]] for each in lines] == commands
+
+
+def test_a_bad_deploy_stands_out_among_countless_prefixes(world, log):
+    for number in range(3000):
+        world.nodes[0].write(
+            b"HSET", b"user:%b:cart" % bytes(97 + int(each) for each in str(number)), b"f", b"v"
+        )
+    world.run(1)
+    began_ms = world.time_ms
+    for after_ms in (100, 900):
+        write_at(world.nodes[1], after_ms, b"SET", b"shop:%d" % after_ms, b"bad")
+    world.nodes[0].write(b"FLUSHDB")
+    world.run(2)
+    summary = json.loads(*log(only_summary=True, as_json=True))
+    assert len(summary["kinds"]) < 1010
+    assert summary["kinds"][0]["command"] == "FLUSHDB"
+    assert sum(each["writes"] for each in summary["times"]) == summary["writes"] > 3003
+    (row,) = (each for each in log(only_summary=True) if each.endswith('SET "shop:*"'))
+    assert row.split()[:3] == ["2", show_time(began_ms + 100), show_time(began_ms + 900)]
+
+
+def test_only_the_destination_counts_as_written():
+    assert written_keys([b"SUNIONSTORE", b"to", b"a", b"b"]) == [b"to"]
+    assert written_keys([b"RENAME", b"a", b"b"]) == [b"a", b"b"]
+
+
+def test_a_period_begins_and_ends_between_two_points(world):
+    start_ms, node, offsets = world.time_ms, world.nodes[0], []
+    for after_ms in (300, 301, 302):
+        write_at(node, after_ms, b"SET", b"k", b"v")
+        offsets.append(node.state.offset)
+    world.run(2)
+    ends = (boundary(world.catalog(), start_ms + 301, is_end=each) for each in (False, True))
+    assert [each.shards[0].state.offset for each in ends] == offsets[:2]
+
+
+def test_a_period_widens_while_slots_move_and_avoids_a_silent_shard(world):
+    start_ms, (a, b) = world.time_ms, world.nodes
+    write_at(a, 300, b"SET", b"k", b"v")
+    a.state.slots, b.state.slots = [[1, 8191]], [[0, 0], [8192, 16383]]
+    world.run(2)
+    ends = (boundary(world.catalog(), start_ms + 500, is_end=each) for each in (False, True))
+    assert [each.time_ms - start_ms for each in ends] == [0, 1000]
+    a.answers = False
+    world.run(3)
+    with pytest.raises(AdminError, match="could not reach the primary of the slots 1-8191"):
+        boundary(world.catalog(), world.time_ms - 500, is_end=False)
+
+
+def marks(world, *steps):
+    """Each step has the keys that clients create and delete in a second. Returns the marks in seconds."""
+    start_ms, state = world.time_ms, world.nodes[0].state
+    for created, deleted, *flushes in steps:
+        state.keys, state.deletions = state.keys + created - deleted, state.deletions + deleted
+        state.flushes += len(flushes)
+        world.run(1)
+    seconds = {show_time(start_ms + 1000 * each): each for each in range(len(steps) + 1)}
+    found = (each for each in timeline(world.catalog(), world.time_ms) if each["kind"] != "restorable")
+    return [(each["kind"], seconds[each["from"]], seconds[each["to"]]) for each in found]
+
+
+CALM = [(0, 0)] * 20
+QUEUE = [(500, 520), (530, 500), (490, 500), (500, 495)] * 5
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ([*CALM, (0, 30), *[(0, 2500)] * 12, (0, 10), *CALM], [("drop", 20, 34)]),
+        ([*QUEUE, *[(500, 3000)] * 12, *QUEUE], [("drop", 19, 33)]),
+        ([*CALM, *[(0, 2000), (0, 0), (0, 0)] * 5, *CALM], [("drop", 20, 33)]),
+        ([*CALM, (0, 13_000), *CALM, (0, 13_000)], [("drop", 20, 21), ("drop", 41, 42)]),
+        ([(0, 13_000), (0, 5, "flush"), (0, 5, "flush"), (0, 0)], [("drop", 0, 1), ("flush", 1, 3)]),
+        ([*CALM, (-40_000, 0)], [("drop", 20, 21)]),
+        ([*QUEUE, *[(-2000, 0)] * 10, *QUEUE], []),
+    ],
+    ids=["job", "beside a queue", "in bursts", "at once", "flush", "restart", "expiry"],
+)
+def test_drops_are_marked_from_their_beginning(world, steps, expected):
+    assert marks(world, *steps) == expected
+
+
+def test_slots_that_were_given_up_are_marked(world):
+    a, b = world.nodes
+    a.answers, a.flags = False, frozenset({"master", "fail"})
+    world.run(3)
+    last_ms, b.state.slots = world.time_ms, [[100, 16383]]
+    world.run(2)
+    b.state.slots = [[0, 16383]]
+    world.run(2)
+    found = [each for each in timeline(world.catalog(), world.time_ms) if each["kind"] != "restorable"]
+    assert {each["kind"] for each in found} == {"lost"}
+    assert found[0]["from"] == show_time(last_ms)
