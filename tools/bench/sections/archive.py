@@ -1,4 +1,4 @@
-"""Measures `starling archive run` beside one server, and a restore from its folder."""
+"""Measures `starling archive run` beside one server, and the tools that read its folder."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import psutil
 
@@ -35,6 +36,14 @@ _CLI = (STARLING.command[0], "-P", *STARLING.command[1:-1])
 _SETS = Load("", ["SET", "key:__rand_int__", secrets.token_hex(50)], 0, pipeline=16)
 _TIMEOUT_S = 600
 _POLL_S = 0.1
+
+
+class _Cost(NamedTuple):
+    """That of a tool with its temporary node."""
+
+    time_s: float
+    cpu_s: float
+    memory_bytes: int
 
 
 def run_archive(plan: Plan) -> Rows:
@@ -112,7 +121,15 @@ def _read_costs(server: RunningServer, writes: int) -> list[Reading]:
         before_s = sum(archiver.cpu_times()[:2])
         archived_s, lag_s, _ = _watch(server, writes, archiver, folder)
         own_s = sum(archiver.cpu_times()[:2]) - before_s
+        logs = {
+            name: _run(folder, "archive", "log", ".", *name.split()) for name in ("", "--json", "--summary")
+        }
     return [
+        *(
+            Reading(f"SETs per CPU second: log {name}".strip(), writes / it.cpu_s)
+            for name, it in logs.items()
+        ),
+        Reading("The memory of log", logs[""].memory_bytes / 1e6, " MB"),
         Reading("SETs per CPU second: primary with a replica", writes / replicated_s),
         Reading("SETs per CPU second: primary with an archiver", writes / archived_s),
         Reading("SETs per CPU second: archiver", writes / max(own_s, 0.01)),
@@ -131,15 +148,37 @@ def _time_load(server: RunningServer) -> float:
         return time.monotonic() - start_s
 
 
-def _time_restore(folder: Path, keys: int) -> float:
+def _run(folder: Path, *arguments: str) -> _Cost:
+    """Runs a subcommand in the archive's folder."""
+    start_s, memory_bytes = time.monotonic(), 0
+    with psutil.Popen([*_CLI, *arguments], cwd=folder, stdout=subprocess.DEVNULL) as tool:
+        while tool.status() != psutil.STATUS_ZOMBIE:
+            with suppress(psutil.NoSuchProcess):
+                family = (tool, *tool.children())
+                memory_bytes = max(memory_bytes, sum(each.memory_info().rss for each in family))
+            time.sleep(_POLL_S / 2)
+        used_s = sum(tool.cpu_times()[:4])
+        if tool.wait():
+            raise AdminError(f"`starling {arguments[0]}` failed")
+    return _Cost(time.monotonic() - start_s, used_s, memory_bytes)
+
+
+def _restore(folder: Path, keys: int) -> _Cost:
     with running(STARLING) as target:
-        start_s = time.monotonic()
-        command = [*_CLI, "restore", f"{HOST}:{target.port}", str(folder), "--yes"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_S)
-        restore_s = time.monotonic() - start_s
-        if done.returncode or target.client.call("DBSIZE") != keys:
-            raise AdminError(f"the restore failed: {done.stderr.strip()}")
-    return restore_s
+        cost = _run(folder, "restore", f"{HOST}:{target.port}", ".", "--yes")
+        if target.client.call("DBSIZE") != keys:
+            raise AdminError("the restore lacks keys")
+    return cost
+
+
+def _undo_flush(server: RunningServer, folder: Path, keys: int) -> _Cost:
+    start_ms = open_catalog(Folder(folder)).point_at(None).time_ms
+    server.client.call("FLUSHALL", timeout_s=_TIMEOUT_S)
+    period = "--from", str(start_ms), "--to", "now"
+    cost = _run(folder, "undo", f"{HOST}:{server.port}", ".", *period, "--list", "../list", "--yes")
+    if server.client.call("DBSIZE") != keys:
+        raise AdminError("the undo lacks keys")
+    return cost
 
 
 def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
@@ -147,12 +186,14 @@ def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
     data = f"{keys:,} values of 1 kB"
     readings = [Reading(f"A node loads {data}", load_s * 1000, " ms")]
     with _archiving(server) as (archiver, folder):
-        times_s = {f"Restore of {data}": _time_restore(folder, keys)}
+        costs = {f"Restore of {data}": _restore(folder, keys)}
         server.client.call("APPEND", "data:0", "0")
         _await_point(folder, server)
-        times_s[f"Restore of {data} and a later write"] = _time_restore(folder, keys)
+        costs[f"Restore of {data} and a later write"] = _restore(folder, keys)
+        costs[f"Undo of a flush of {data}"] = _undo_flush(server, folder, keys)
         memory = _watch(server, writes, archiver, folder)[2]
-    for title, restore_s in times_s.items():
-        readings.append(Reading(title, restore_s * 1000, " ms"))
-        readings.append(Reading(f"{title}, against the load", restore_s / load_s, " times"))
+    for title, cost in costs.items():
+        readings.append(Reading(title, cost.time_s * 1000, " ms"))
+        readings.append(Reading(f"{title}, against the load", cost.time_s / load_s, " times"))
+        readings.append(Reading(f"{title}, memory", cost.memory_bytes / 1e6, " MB"))
     return [*readings, Reading(f"The archiver's memory with {data}", memory / 1e6, " MB")]
