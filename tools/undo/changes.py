@@ -34,11 +34,11 @@ CREATE TABLE changes (db, key, slot, old, old_ms, old_bytes, new, new_ms, new_by
 _DIFFER = f"""
 INSERT INTO changes SELECT db, key, slot, max(old), max(old_ms), max(old_bytes), max(new), max(new_ms),
     max(new_bytes), max(field_ms), 0, '', NULL, 0
-FROM seen WHERE NOT ? OR (db, key) IN chosen GROUP BY db, key
-HAVING max(old) != max(new)
-    OR max(old) != x'' AND abs(max(old_ms) - max(new_ms)) > {EXPIRY_SLACK_MS} * (min(shard) != max(shard))
+FROM seen WHERE NOT ?1 OR (db, key) IN chosen GROUP BY db, key
+HAVING NOT (max(new) = x'' AND max(old_ms) BETWEEN 1 AND ?2) AND (max(old) != max(new)
+    OR max(old) != x'' AND abs(max(old_ms) - max(new_ms)) > {EXPIRY_SLACK_MS} * (min(shard) != max(shard)))
 """
-"""MIGRATE shifts an expiry time a little."""
+"""A key that is gone, and would have expired anyway, has not changed. MIGRATE shifts an expiry a little."""
 _REWRITE = """
 UPDATE changes SET is_rewritten = 1
 WHERE db = ?1 AND key = ?2 AND NOT (new_ms BETWEEN 1 AND ?3 OR field_ms BETWEEN 1 AND ?3)
@@ -96,7 +96,7 @@ class Changes:
         self._sql.executemany(f"INSERT INTO seen ({columns}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows())
 
     def compare(self) -> None:
-        self._sql.execute(_DIFFER, [self._has_choice])
+        self._sql.execute(_DIFFER, (self._has_choice, self.now_ms))
         self._sql.execute("DROP TABLE seen")
         self._databases = [each for (each,) in self._sql.execute("SELECT DISTINCT db FROM changes")]
 

@@ -38,6 +38,18 @@ def test_expiry_is_no_later_write(server):
     assert client.hgetall("profile") == {b"name": b"good", b"kept": b"1"}
 
 
+def test_a_key_that_only_expired_is_no_part_of_the_period(server):
+    client = server.client
+    server.mark()
+    client.set("lock", "first", px=1500)
+    start = server.mark()
+    until("the expiry", lambda: not client.exists("lock"))
+    end = server.mark()
+    client.set("lock", "second")
+    assert "'lock'" not in server.undo(start, end, "--overwrite")
+    assert client.get("lock") == b"second"
+
+
 def test_a_flush_is_undone_with_its_indexes_by_a_restricted_user(server, starling):
     client = server.client
     client.execute_command("ACL", "SETUSER", "undoer", "on", ">secret", *RULES.split())
