@@ -66,6 +66,25 @@ def test_writes_have_their_times_and_databases(world, log):
     ]
 
 
+def test_a_transaction_has_the_time_of_its_end(world, log):
+    start_ms, node = world.time_ms, world.nodes[0]
+    for after_ms, commands in (
+        (300, b"INCR a,MULTI,FLUSHALL,SELECT 3,INCR b"),
+        (301, b"INCR c"),
+        (302, b"EXEC,MULTI,INCR d"),
+        (303, b"EXEC,INCR e"),
+    ):
+        for each in commands.split(b","):
+            write_at(node, after_ms, *each.split())
+    world.run(2)
+    expected = [(300, 0, "a"), (302, 0, "FLUSHALL"), (302, 3, "b"), (302, 3, "c")]
+    expected += [(303, 3, "d"), (303, 3, "e")]
+    lines = map(json.loads, log(start_ms + 300, start_ms + 303, as_json=True))
+    assert [(each["time"], each["database"], each["command"][-1]) for each in lines] == [
+        (show_time(start_ms + after_ms), *rest) for after_ms, *rest in expected
+    ]
+
+
 def test_any_bytes_can_be_read_back(world, log):
     random = Random(1)
     commands = [[b"RPUSH", b"", *(random.randbytes(size) for size in (0, 1, 9, 70_000))] for _ in range(3)]

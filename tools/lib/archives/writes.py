@@ -89,36 +89,49 @@ class _Parser:
         self._aliases = ""
         self._names: dict[bytes, bytes] = {}
         """The built-in name for each spelling of a write."""
+        self._begun: tuple[int, int] | None = None
+        """The indexes of the Writes and the command at which an open transaction begins in this chunk."""
+        self._uncommitted: list[Writes] = []
 
     def parse(self, chunk: Chunk) -> list[Writes]:
+        """The writes of a transaction get the time of its EXEC, because a replay has all of them or none."""
         time_ms, shard, offset, data = chunk
         if offset != self._offset:
-            self._reader = hiredis.Reader(notEnoughData=None)
+            self._reader, self._begun, self._uncommitted = hiredis.Reader(notEnoughData=None), None, []
         self._offset = offset + len(data)
         if (aliases := shard.state.settings.get(ALIASES_DIRECTIVE, "")) != self._aliases:
             self._aliases, self._names = aliases, {}
         self._reader.feed(data)
         names, found = self._names, [Writes(time_ms, shard, self._database, commands := [])]
         for argv in iter(self._reader.gets, None):
-            if name := names.get(argv[0]) or self._name(argv):
+            if name := names.get(argv[0]) or self._name(argv, found):
                 argv[0] = name
                 if not (self._hidden and self._is_hidden(argv)):
                     commands.append(argv)
             elif self._database != found[-1].database:
                 found.append(Writes(time_ms, shard, self._database, commands := []))
+        if self._begun:
+            (at, count), self._begun = self._begun, (0, 0)
+            self._uncommitted += (found[at]._replace(commands=found[at].commands[count:]), *found[at + 1 :])
+            del found[at].commands[count:], found[at + 1 :]
         return [each for each in found if each.commands]
 
     def _is_hidden(self, argv: list[bytes]) -> bool:
         keys = written_keys(argv)
         return bool(keys and self._hidden >> key_slot(keys[0]) & 1)
 
-    def _name(self, argv: list[bytes]) -> bytes:
+    def _name(self, argv: list[bytes], found: list[Writes]) -> bytes:
         """Returns b"" for a command that is no write, after it has noted its effect."""
         name = argv[0].upper()
         if self._aliases:
             name = decode_aliases(self._aliases).get(name.lower(), name).upper()
         if name == b"SELECT":
             self._database = int(argv[1])
+        elif name == b"MULTI":
+            self._begun = len(found) - 1, len(found[-1].commands)
+        elif name == b"EXEC":
+            found[:0] = [each._replace(time_ms=found[-1].time_ms) for each in self._uncommitted]
+            self._begun, self._uncommitted = None, []
         elif name == b"REPLCONF" and slot_records.is_record(argv):
             record = slot_records.decode(argv[2])
             if record.migrations is not None:
