@@ -222,3 +222,13 @@ def test_a_damaged_object_is_named(starling, tmp_path, folder, harm):
 def test_a_later_version_is_refused(starling, tmp_path):
     (tmp_path / "archive.json").write_text(json.dumps({"format": segments.FORMAT, "version": 3, "id": "x"}))
     assert "version 3" in starling("archive", "list", str(tmp_path), code=1).err
+
+
+def test_a_key_that_leaves_the_cluster_is_logged_as_deleted(source, archiver, starling):
+    with Cluster(primaries=1, replicas=0, write_acks=0) as cluster:
+        client, running = cluster.client(), archiver(cluster.nodes[0].port)
+        client.set("k", 1)
+        running.mark(tick(cluster))
+        cluster.nodes[0].admin.call("MIGRATE", "127.0.0.1", source.port, "k", 0, 5000)
+        running.mark(tick(cluster))
+    assert '"DEL" "k"' in starling("archive", "log", running.place)

@@ -446,9 +446,9 @@ class Transfer:
             server.dirty += len(deleted)
             for key in deleted:
                 server.key_changed(database.index, key, b"del")
-            self._host.engine.propagate(
-                database.index, [MOVED_DEL if server.is_sharded else b"DEL", *deleted]
-            )
+            core = server.core
+            is_slot_move = core is not None and (self._slot in core.migrating or self._slot in core.importing)
+            self._host.engine.propagate(database.index, [MOVED_DEL if is_slot_move else b"DEL", *deleted])
         if self._moved:
             self._session.write_offset = replication.offset
             server.slot_state.written()
