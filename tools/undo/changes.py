@@ -19,6 +19,8 @@ from starling.tools.undo.states import State, describe, describe_pieces
 
 _BATCH_KEYS = 1000
 _BATCH_BYTES = 1 << 20
+_CACHE_BYTES = 48 << 20
+"""Keys are updated in the order of their slots. An empty temporary node needs as much, and has ended."""
 _EXAMPLES = 5
 _EXPIRING = (b"DEL", b"UNLINK", b"HDEL")
 """A primary sends these for what has expired, too."""
@@ -27,13 +29,13 @@ _SCHEMA = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE chosen (db, key, PRIMARY KEY (db, key)) WITHOUT ROWID;
 CREATE TABLE seen (db, key, slot, shard, old DEFAULT x'', old_ms DEFAULT 0, old_bytes DEFAULT 0,
-    new DEFAULT x'', new_ms DEFAULT 0, new_bytes DEFAULT 0, field_ms DEFAULT 0);
-CREATE TABLE changes (db, key, slot, old, old_ms, old_bytes, new, new_ms, new_bytes, field_ms,
+    new DEFAULT x'', new_ms DEFAULT 0, new_bytes DEFAULT 0, field_ms DEFAULT 0, position DEFAULT -1);
+CREATE TABLE changes (db, key, slot, old, old_ms, old_bytes, new, new_ms, new_bytes, field_ms, position,
     is_rewritten, action, guard, is_done, PRIMARY KEY (db, key)) WITHOUT ROWID;
 """
 _DIFFER = f"""
 INSERT INTO changes SELECT db, key, slot, max(old), max(old_ms), max(old_bytes), max(new), max(new_ms),
-    max(new_bytes), max(field_ms), 0, '', NULL, 0
+    max(new_bytes), max(field_ms), max(position), 0, '', NULL, 0
 FROM seen WHERE NOT ?1 OR (db, key) IN chosen GROUP BY db, key
 HAVING NOT (max(new) = x'' AND max(old_ms) BETWEEN 1 AND ?2) AND (max(old) != max(new)
     OR max(old) != x'' AND abs(max(old_ms) - max(new_ms)) > {EXPIRY_SLACK_MS} * (min(shard) != max(shard)))
@@ -81,23 +83,27 @@ class Changes:
         self._has_choice = True
         self._sql.executemany("INSERT OR IGNORE INTO chosen VALUES (?, ?)", keys)
 
-    def add(self, shard: str, keys: Iterable[tuple[int, Key]], *, is_end: bool) -> None:
+    def add(self, shard: str, keys: Iterable[tuple[int, tuple[int, Key]]], *, is_end: bool) -> None:
+        """Takes each key with its position in the files, and its slot."""
+
         def rows() -> Iterator[tuple[object, ...]]:
-            for slot, key in keys:
+            for position, (slot, key) in keys:
                 if type(key) is KeyRecord:
                     digest, size_bytes, field_ms = describe(key.record, self.now_ms)
                 else:
                     assert isinstance(key, LargeKey)  # A node saves no type that it cannot read.
                     digest, size_bytes, field_ms = describe_pieces(key.pieces(), self.now_ms)
-                yield key.database, key.key, slot, shard, digest, key.expire_ms, size_bytes, field_ms * is_end
+                last = field_ms if is_end else position
+                yield key.database, key.key, slot, shard, digest, key.expire_ms, size_bytes, last
 
-        side = "new" if is_end else "old"
-        columns = f"db, key, slot, shard, {side}, {side}_ms, {side}_bytes, field_ms"
+        side, extra = ("new", "field_ms") if is_end else ("old", "position")
+        columns = f"db, key, slot, shard, {side}, {side}_ms, {side}_bytes, {extra}"
         self._sql.executemany(f"INSERT INTO seen ({columns}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows())
 
     def compare(self) -> None:
         self._sql.execute(_DIFFER, (self._has_choice, self.now_ms))
         self._sql.execute("DROP TABLE seen")
+        self._sql.execute(f"PRAGMA cache_size = -{_CACHE_BYTES >> 10}")
         self._databases = [each for (each,) in self._sql.execute("SELECT DISTINCT db FROM changes")]
 
     def note_later(self, writes: Writes) -> None:
@@ -144,11 +150,12 @@ class Changes:
         """Takes each key's action and guard, and then its database and name."""
         self._sql.executemany("UPDATE changes SET action = ?, guard = ? WHERE db = ? AND key = ?", rows)
 
-    def guard(self, database: int, key: bytes, action: Action) -> bytes | None:
-        """Returns None unless the key still waits for this action."""
-        query = "SELECT guard FROM changes WHERE db = ? AND key = ? AND action = ? AND NOT is_done"
-        row = self._sql.execute(query, (database, key, action.value)).fetchone()
-        return row[0] if row else None
+    def pending(self, action: Action) -> Iterator[tuple[int, int, bytes, int, bytes]]:
+        """Yields the position, database, name, slot and guard of the keys that wait for an action, in the
+        order of the files of the period's start.
+        """
+        query = "SELECT position, db, key, slot, guard FROM changes WHERE action = ? AND NOT is_done"
+        return self._sql.execute(f"{query} ORDER BY position, db", [action])
 
     def finish(self, database: int, keys: Iterable[bytes]) -> None:
         query = "UPDATE changes SET is_done = 1 WHERE db = ? AND key = ?"
@@ -157,10 +164,6 @@ class Changes:
     def give_up(self) -> None:
         query = "UPDATE changes SET action = ? WHERE NOT is_done AND action != ?"
         self._sql.execute(query, (Action.CONFLICT, Action.NONE))
-
-    def waiting(self, action: Action) -> int:
-        query = "SELECT count(*) FROM changes WHERE action = ? AND NOT is_done"
-        return int(self._sql.execute(query, [action]).fetchone()[0])
 
     def findings(self, action: Action, *, rewritten: bool = False) -> Findings:
         where, found = "FROM changes WHERE action = ? AND is_rewritten >= ?", Findings()

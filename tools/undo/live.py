@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha1
+from itertools import groupby, islice
+from operator import itemgetter
 from typing import Any
 
 from starling.protocol.rdb.decode import parse_payload
 from starling.tools.lib.bulk.reading.inputs import Inputs, Key
-from starling.tools.lib.bulk.writing.passes import Passes
+from starling.tools.lib.bulk.writing.passes import BATCH_KEYS, Passes
 from starling.tools.lib.bulk.writing.router import Request, Sender
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.bulk.writing.values import MISSING
@@ -46,6 +48,8 @@ class LiveKeys(Sender):
     ) -> None:
         self._changes, self._old, self._target, self._router = changes, old, target, router
         self._overwrites = overwrite
+        self._guards: dict[tuple[int, bytes], bytes] = {}
+        """Those of the keys that are being written, by database and name."""
 
     def decide(self, stage: Stage, *, rewritten: bool = False) -> None:
         """Reads the keys that are not done, and chooses their actions."""
@@ -75,18 +79,21 @@ class LiveKeys(Sender):
 
     def write(self, stage: Stage) -> None:
         """A key whose guard has failed is not done. Deletions come first, because they free memory."""
-        for database, batch in self._changes.undecided() if self._changes.waiting(Action.DELETE) else ():
-            doomed = [each for each in batch if self._changes.guard(database, each.key, Action.DELETE)]
-            if doomed:
-                requests = [(b"UNLINK", each.key) for each in doomed]
-                checked(self.start(database, [each.slot for each in doomed], requests)())
-                stage.keys += len(doomed)
-        if self._changes.waiting(Action.RESTORE):
-            Passes(self._old, self, self._target, self).write(stage, replace=True)
+        for database, rows in groupby(self._changes.pending(Action.DELETE), itemgetter(1)):
+            while batch := [*islice(rows, BATCH_KEYS)]:
+                self._guards = {(database, key): guard for _, _, key, _, guard in batch}
+                requests = [(b"UNLINK", key) for _, key in self._guards]
+                checked(self.start(database, [slot for *_, slot, _ in batch], requests)())
+                stage.keys += len(batch)
+        self._guards = {}
+        Passes(self._old, self, self._target, self).write(stage, replace=True)
 
     def selected_keys(self) -> Iterator[tuple[int, Key]]:
-        guard = self._changes.guard
-        return (each for each in self._old.all_keys() if guard(each[1].database, each[1].key, Action.RESTORE))
+        keys, read = self._old.all_keys(), 0
+        for position, database, name, _, guard in self._changes.pending(Action.RESTORE):
+            self._guards[database, name] = guard
+            yield next(islice(keys, position - read, None))
+            read = position + 1
 
     def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:
         guarded = [self._guarded(database, each) for each in requests]
@@ -94,12 +101,14 @@ class LiveKeys(Sender):
 
         def finish() -> list[Any]:
             replies, self.retries = wait(), self._router.retries
-            written = (
+            written = sorted(
                 key
                 for (key, _), reply in zip(guarded, replies, strict=True)
                 if key is not None and reply is not None and not isinstance(reply, ServerError)
             )
             self._changes.finish(database, written)
+            for key in written:
+                del self._guards[database, key]
             return replies
 
         return finish
@@ -112,7 +121,7 @@ class LiveKeys(Sender):
         keys = request[2:0:-1] if name == b"RENAME" else request[1:2]
         key = keys[0]
         assert isinstance(key, bytes)
-        guard = self._changes.guard(database, key, Action.DELETE if name == b"UNLINK" else Action.RESTORE)
+        guard = self._guards.get((database, key))
         if guard is None or guard == _ANY:
             return (key if guard else None), request
         if guard == _ABSENT and name in (b"SET", b"RESTORE"):  # After a flush, most keys need no script.

@@ -146,11 +146,11 @@ class Undo:
         shares = choose_shares(point.shards)
         inputs = Inputs(restore_files(shares, folder, patterns), None, patterns)
 
-        def matching(file: InputFile) -> Iterator[tuple[int, Key]]:
-            for each in inputs.keys(file):
-                stage.keys += 1
+        def matching(file: InputFile) -> Iterator[tuple[int, tuple[int, Key]]]:
+            for position, each in enumerate(inputs.keys(file), stage.keys):
+                stage.keys = position + 1
                 if not patterns or inputs.matches(each[1].key):
-                    yield each
+                    yield position, each
 
         with Stage(out, f"reading the keys of {show_time(point.time_ms)}", inputs.total_bytes) as stage:
             stage.done_bytes = lambda: inputs.done_bytes
