@@ -8,7 +8,8 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 
 from starling.tools.archive.summary import Summary
-from starling.tools.lib.archives.catalog import Catalog, show_time
+from starling.tools.archive.timeline import open_gap
+from starling.tools.lib.archives.catalog import Catalog, now_ms, show_time
 from starling.tools.lib.archives.writes import (
     OF_ALL_KEYS,
     UNKNOWN_DATABASE,
@@ -37,6 +38,8 @@ def period(catalog: Catalog, from_ms: int | None, to_ms: int | None) -> tuple[in
         raise AdminError(f"{extent}, and has nothing of that period")
     if (from_ms or oldest_ms) < oldest_ms or end_ms > newest_ms:
         print_error(f"warning: {extent}")
+    if to_ms is None and (cause := open_gap(catalog, spans[0], now_ms())):
+        print_error(f"warning: the writes after {show_time(newest_ms)} are missing: {cause}")
     for gap_ms in catalog.gaps(start_ms, end_ms):
         first, last = map(show_time, gap_ms)
         print_error(f"warning: the writes from {first} to {last} are missing, or have a later time")

@@ -41,7 +41,7 @@ def timeline(catalog: Catalog, now_ms: int) -> list[dict[str, str]]:
         else:
             periods.append(_period(kind, span.first.time_ms, span.last.time_ms, detail))
         before = span
-    if before is not None and (cause := _open_gap(catalog, before, now_ms)):
+    if before is not None and (cause := open_gap(catalog, before, now_ms)):
         periods.append(_period("gap", before.end_ms, now_ms, f"it has not ended: {cause}"))
     return periods
 
@@ -57,7 +57,7 @@ def _cause(catalog: Catalog, before: Span, after: Span) -> str:
     return "" if hole is None else catalog.hole(hole)
 
 
-def _open_gap(catalog: Catalog, span: Span, now_ms: int) -> str:
+def open_gap(catalog: Catalog, span: Span, now_ms: int) -> str:
     """Returns why no point follows the newest span, or "" if one may still come."""
     newest = catalog.newest() or span.last
     if newest.is_final:

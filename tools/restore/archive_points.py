@@ -81,8 +81,9 @@ def _warn_of_drop(point: Point) -> None:
     if (drop := point.drop) is not None and point.time_ms - drop.until_ms < _RECENT_MS:
         what = "a flush" if drop.is_flush else "a mass deletion"
         say(
-            f"warning: this point comes after {what}, in which {drop}. For the data before that, pass "
-            f"--at {show_time(drop.since_ms)}, or use `starling undo` to keep the later writes too"
+            f"warning: this point comes after {what}, in which {drop}. If that was a mistake and has not "
+            f"been undone, use `starling undo` afterwards. --at {show_time(drop.since_ms)} has the data "
+            "before it, but loses all later writes"
         )
 
 

@@ -28,7 +28,8 @@ def create_list(path: Path | None) -> Path:
     try:
         path.touch(0o600, exist_ok=False)
     except OSError as error:
-        raise AdminError(f"cannot create the list {path}: {error.strerror}") from error
+        problem = f"cannot create the list {path}: {error.strerror}"
+        raise AdminError(f"{problem}. Pass another name to --list") from error
     return path.absolute()
 
 

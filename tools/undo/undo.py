@@ -89,7 +89,9 @@ class Undo:
             write_list(path, changes.listed())
             count = self._announce(changes, requests, path)
             if not (count or requests):
-                say("There is nothing to undo.")
+                left = changes.findings(Action.CONFLICT).count
+                damaged = f"Nothing was undone: {counted(left, 'key')} may still be damaged."
+                say(damaged if left else "There is nothing to undo.")
                 return
             await_target(
                 lambda: self._target.require_memory(self._nodes.layout(), changes.growth(), adds=True)
