@@ -7,6 +7,7 @@ import sys
 from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 
+from starling.cluster.spec.command import COMMANDS
 from starling.tools.archive.summary import Summary
 from starling.tools.archive.timeline import open_gap
 from starling.tools.lib.archives.catalog import Catalog, now_ms, show_time
@@ -19,7 +20,7 @@ from starling.tools.lib.archives.writes import (
 )
 from starling.tools.lib.bulk.reading.inputs import any_matcher
 from starling.tools.lib.console.output import print_error
-from starling.tools.lib.console.quoting import json_lines, quoted_lines
+from starling.tools.lib.console.quoting import json_lines, quoted, quoted_lines
 from starling.tools.lib.errors import AdminError
 
 _DEFAULT_MS = 3_600_000
@@ -50,6 +51,8 @@ def selected(
     catalog: Catalog, from_ms: int, to_ms: int, patterns: Sequence[bytes], names: Collection[bytes]
 ) -> Iterator[Writes]:
     """A flush fits any pattern."""
+    if unknown := [each for each in names if each.lower() not in COMMANDS]:
+        raise AdminError(f"--command needs the built-in name of a command, and not {quoted(unknown[0])}")
     matches = any_matcher(patterns)
     for point, batches in writes_after(catalog, from_ms - 1):
         for writes in batches:

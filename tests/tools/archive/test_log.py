@@ -85,6 +85,11 @@ def test_a_transaction_has_the_time_of_its_end(world, log):
     ]
 
 
+def test_a_mistyped_command_is_refused(log):
+    with pytest.raises(AdminError, match='not "FLUSHAL"'):
+        log(names=[b"FLUSHAL"])
+
+
 def test_any_bytes_can_be_read_back(world, log):
     random = Random(1)
     commands = [[b"RPUSH", b"", *(random.randbytes(size) for size in (0, 1, 9, 70_000))] for _ in range(3)]
