@@ -37,7 +37,8 @@ _DIFFER = f"""
 INSERT INTO changes SELECT db, key, slot, max(old), max(old_ms), max(old_bytes), max(new), max(new_ms),
     max(new_bytes), max(field_ms), max(position), 0, '', NULL, 0
 FROM seen WHERE NOT ?1 OR (db, key) IN chosen GROUP BY db, key
-HAVING NOT (max(new) = x'' AND max(old_ms) BETWEEN 1 AND ?2) AND (max(old) != max(new)
+HAVING (NOT ?3 OR max(new) = x'') AND NOT (max(new) = x'' AND max(old_ms) BETWEEN 1 AND ?2)
+    AND (max(old) != max(new)
     OR max(old) != x'' AND abs(max(old_ms) - max(new_ms)) > {EXPIRY_SLACK_MS} * (min(shard) != max(shard)))
 """
 """A key that is gone, and would have expired anyway, has not changed. MIGRATE shifts an expiry a little."""
@@ -100,8 +101,8 @@ class Changes:
         columns = f"db, key, slot, shard, {side}, {side}_ms, {side}_bytes, {extra}"
         self._sql.executemany(f"INSERT INTO seen ({columns}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows())
 
-    def compare(self) -> None:
-        self._sql.execute(_DIFFER, (self._has_choice, self.now_ms))
+    def compare(self, *, only_deleted: bool) -> None:
+        self._sql.execute(_DIFFER, (self._has_choice, self.now_ms, only_deleted))
         self._sql.execute("DROP TABLE seen")
         self._sql.execute(f"PRAGMA cache_size = -{_CACHE_BYTES >> 10}")
         self._databases = [each for (each,) in self._sql.execute("SELECT DISTINCT db FROM changes")]

@@ -53,6 +53,9 @@ def undo(
     overwrite: Annotated[
         bool, typer.Option("--overwrite", help="Also undo the keys that were written again after the period.")
     ] = False,
+    only_deleted: Annotated[
+        bool, typer.Option("--only-deleted", help="Only bring back the keys that the period has deleted.")
+    ] = False,
     yes: Yes = False,
     *,
     access: Access,
@@ -73,7 +76,8 @@ def undo(
     ):
         from_ms, to_ms = parse_period_ms(start, end)
         assert from_ms is not None and to_ms is not None
-        options = UndoOptions(from_ms, to_ms, [*map(os.fsencode, match or ())], keys, list_path, overwrite)
+        patterns = [*map(os.fsencode, match or ())]
+        options = UndoOptions(from_ms, to_ms, patterns, keys, list_path, overwrite, only_deleted)
         with closing(Client(parse_address(where), access)) as entry:
             address = member_address(entry, access)
         with closing(Nodes(address, access, say)) as nodes:

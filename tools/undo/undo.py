@@ -57,6 +57,7 @@ class UndoOptions:
     keys_path: Path | None = None
     list_path: Path | None = None
     overwrite: bool = False
+    only_deleted: bool = False
 
 
 class Undo:
@@ -129,7 +130,7 @@ class Undo:
         old = self._add_keys(catalog, changes, stack, is_end=False)
         with ExitStack() as briefly:
             remaining = Definitions(self._add_keys(catalog, changes, briefly, is_end=True).index_requests())
-        changes.compare()
+        changes.compare(only_deleted=self._options.only_deleted)
         before = Definitions(old.index_requests() if self._options.keys_path is None else [])
         if dropped := before.indexes.keys() - remaining.indexes.keys():
             dropped -= {*await_target(lambda: self._target.primaries()[0].call("FT._LIST"))}
@@ -202,6 +203,7 @@ class Undo:
         current_point(self._location, self._target)
         self._note_later_writes(changes)
         began_ms, histories = self._read_ms + 1, await_target(self._target.histories)
+        say(f"The undo begins at {show_time(began_ms)}.")
         try:
             with Stage(out, "undoing") as stage:
                 live.decide(Stage(out, ""), rewritten=True)

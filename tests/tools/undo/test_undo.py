@@ -103,6 +103,15 @@ def test_racing_writes_win_and_an_interrupted_run_goes_on(server, monkeypatch, t
     assert client.mget("large", "changed") == [LARGE, b"good"]
 
 
+def test_only_deleted_keeps_the_good_writes_of_the_period(server):
+    server.client.mset({"order:1": "open", "order:2": "open"})
+    start = server.mark()
+    server.client.delete("order:1")
+    server.client.mset({"order:2": "paid", "order:3": "open"})
+    server.undo(start, server.mark(), "--only-deleted")
+    assert server.client.mget("order:1", "order:2", "order:3") == [b"open", b"paid", b"open"]
+
+
 def test_a_key_that_comes_and_goes_during_the_question_stays_away(server, starling, monkeypatch):
     server.client.mset({"job": 1, "cart": 1})
     start = server.mark()
