@@ -31,6 +31,8 @@ return redis.call(unpack(ARGV, 2))
 """
 _ANY = b"any"
 """The guard of a key that is overwritten whatever it holds."""
+_NEVER = b"never"
+"""A guard that always fails."""
 
 
 def _guard(payload: bytes | None, expire_ms: int) -> bytes:
@@ -121,7 +123,8 @@ class LiveKeys(Sender):
         keys = request[2:0:-1] if name == b"RENAME" else request[1:2]
         key = keys[0]
         assert isinstance(key, bytes)
-        guard = self._guards.get((database, key))
+        # After an error, a large value may be built and renamed again although its key is done.
+        guard = self._guards.get((database, key), _NEVER if name == b"RENAME" else None)
         if guard is None or guard == _ANY:
             return (key if guard else None), request
         if guard == _ABSENT and name in (b"SET", b"RESTORE"):  # After a flush, most keys need no script.

@@ -8,6 +8,8 @@ import pytest
 
 from starling.testing import Server
 from starling.tools.lib.archives.catalog import now_ms, show_time
+from starling.tools.lib.bulk.writing.router import Router
+from starling.tools.lib.client.connection import ServerError
 from starling.tools.undo.live import LiveKeys
 from starling.tools.undo.subcommands import RULES
 from tests.support.waiting import until
@@ -101,6 +103,28 @@ def test_racing_writes_win_and_an_interrupted_run_goes_on(server, monkeypatch, t
     path.write_bytes(b'\xef\xbb\xbfrestore 0 "large"\r\n\r\nconflict 0 "changed"\r\n')
     assert "discards later writes: 'large'" in server.undo(start, end, "--keys", path, "--overwrite")
     assert client.mget("large", "changed") == [LARGE, b"good"]
+
+
+def test_a_large_key_that_is_built_again_keeps_its_guard(server, monkeypatch):
+    server.client.set("large", 5 * LARGE)
+    start = server.mark()
+    server.client.set("large", "bad")
+    end = server.mark()
+    send, failures = (
+        Router.start,
+        [ServerError(("127.0.0.1", server.port), "MISCONF Errors writing to the AOF file")],
+    )
+
+    def fail_after_the_rename(self, database, slots, requests):
+        if failures and server.client.strlen("large") > len(LARGE):
+            server.client.set("large", "good")
+            self.retries += 1
+            return lambda: [failures.pop()]
+        return send(self, database, slots, requests)
+
+    monkeypatch.setattr(Router, "start", fail_after_the_rename)
+    server.undo(start, end)
+    assert not failures and server.client.getrange("large", 0, 9) == b"good"
 
 
 def test_only_deleted_keeps_the_good_writes_of_the_period(server):
