@@ -160,13 +160,11 @@ class ServerNode:
         self.server.active_expiry = not self.options.archive_replay
 
     def _build_server(self) -> Server:
-        is_sharded = self.options.cluster_enabled and not self.options.cluster_unsharded
-        database_count = 1 if is_sharded else self.options.databases
         return Server(
             options=self.options,
             clock=self.clock,
             random=self.world.random,
-            databases=[Keyspace(self.clock, index) for index in range(database_count)],
+            databases=[Keyspace(self.clock, index) for index in range(self.options.database_count())],
             replication=self.replication,
             core=self.core,
             host=self.engine_host,

@@ -45,14 +45,14 @@ def database(ctx: Context, index: int) -> Keyspace:
 
 
 def use_other_database(ctx: Context, action: str) -> None:
-    """Counts an action that needs a database other than 0. Raises CommandError in a sharded cluster."""
+    """Counts an action that needs a database other than 0. Raises CommandError if shards have no other."""
     _refuse_if_sharded(ctx, action)
     if ctx.session.kind is not Kind.PRIMARY:
         ctx.server.statistics.other_database_requests += 1
 
 
 def _refuse_if_sharded(ctx: Context, action: str) -> None:
-    if ctx.server.is_sharded:
+    if ctx.server.is_sharded and len(ctx.server.databases) == 1:
         remedy = ". Use database 0 with key prefixes, or an unsharded cluster"
         is_routed = ctx.session.origin.is_standalone
         raise CommandError(f"ERR {action} is not allowed in cluster mode{remedy if is_routed else ''}")

@@ -330,9 +330,7 @@ class Directives:
     """Log a Python stack trace on a fatal signal such as SIGSEGV."""
     crash_memcheck_enabled = Boolean(default=True)
     databases = Integer(16, 1, immutable=True)
-    """Number of databases. A sharded cluster has only database 0. Use one value on all nodes of an
-    unsharded cluster.
-    """
+    """Number of databases. Use one value on all nodes of a cluster. Shards follow `cluster-databases`."""
     always_show_logo = Boolean(default=False, immutable=True)
     """Log the startup banner even if the log is not a terminal."""
     set_proc_title = Boolean(default=True, immutable=True)
@@ -686,6 +684,9 @@ class Directives:
     """A node founds or joins a cluster only with seeds that have the same name."""
     cluster_found = Boolean(default=True, shared=False)
     """Whether blank nodes may found a new cluster. With no on a seed, they only join an existing one."""
+    cluster_databases = Integer(1, 1, immutable=True)
+    """Number of databases of a sharded cluster. With `cluster-seeds` or `cluster-shards`, the default is the
+    value of `databases`. Use one value on all nodes."""
     cluster_unsharded = Boolean(default=False, immutable=True)
     """Found or join a cluster of one shard, whose members vote. It needs `cluster-seeds`, and changes the
     default of `cluster-replicas` to 2."""

@@ -48,7 +48,6 @@ class NewerDirectives:
     # Valkey
     cluster_blacklist_ttl = Integer(60, 0, LONG_MAX)
     cluster_config_save_behavior = Choice("sync", "sync best-effort")
-    cluster_databases = Integer(1, 1, immutable=True)
     cluster_manual_failover_timeout = Integer(5000, 1)
     cluster_message_gossip_perc = Integer(10, 1, 100, hidden=True)
     commandlog_large_reply_max_len = Integer(128, 0, LONG_MAX)

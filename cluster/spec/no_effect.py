@@ -64,7 +64,6 @@ NO_EFFECT: Final = {name: reason for reason, names in _REASONS.items() for name 
 """Maps each directive that Starling accepts but ignores to the reason why it has no effect."""
 
 DEFAULT_ONLY: Final = {
-    "cluster-databases": "A sharded cluster has only database 0, and an unsharded one uses `databases`.",
     "hash-seed": "A SCAN cursor is valid only on the node that returned it, and would skip keys on another.",
     "import-mode": "Keys would expire during the import.",
     "rdma-port": "Clients could not connect over RDMA.",

@@ -66,6 +66,9 @@ SECRET_FILES: dict[str, Option[Any]] = {
 
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
+    "cluster-databases": lambda options: (
+        options.databases if options.cluster_seeds or options.cluster_shards else 1
+    ),
     "cluster-fast-failover": lambda options: bool(options.cluster_seeds),
     "cluster-sick-failover": lambda options: bool(options.cluster_seeds),
     "cluster-replicas": lambda options: 2 if options.cluster_unsharded else _DEFAULTS["cluster_replicas"],
@@ -119,9 +122,11 @@ class ServerOptions(Directives, SearchDirectives):
         found.given = {*self.given}
         return found
 
-    def _derive_defaults(self) -> None:
+    def _derive_defaults(self, *, is_running: bool = False) -> None:
         for name in _DERIVED_DEFAULTS.keys() - self.given:
-            self.__dict__[DIRECTIVES[name].attribute] = self._default(DIRECTIVES[name])
+            option = DIRECTIVES[name]
+            if not (is_running and option.immutable):
+                self.__dict__[option.attribute] = self._default(option)
 
     def set_external(self, name: str, values: list[str]) -> None:
         """Sets a secret that was read from a file or the environment. Raises OptionError."""
@@ -158,7 +163,7 @@ class ServerOptions(Directives, SearchDirectives):
         for name in changed:
             self._forget_source(name)
         self.given |= parsed.keys() & _DERIVED
-        self._derive_defaults()
+        self._derive_defaults(is_running=True)
         return changed
 
     def assign(self, name: str, text: str) -> None:
@@ -172,6 +177,14 @@ class ServerOptions(Directives, SearchDirectives):
     def client_port(self, *, by_tls: bool = False) -> int:
         """Returns the TLS or plaintext client port, falling back to the other if that one is disabled."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
+
+    def database_directive(self) -> str:
+        """Returns the name of the directive that sets this node's number of databases."""
+        return "cluster-databases" if self.cluster_enabled and not self.cluster_unsharded else "databases"
+
+    def database_count(self) -> int:
+        count: int = self.value(DIRECTIVES[self.database_directive()])
+        return count
 
     def fsyncs_always(self) -> bool:
         return self.appendonly and self.appendfsync == "always"

@@ -11,7 +11,7 @@ from starling.cluster.server.index_definitions import drop_after_flush
 from starling.cluster.server.selection import database, database_index, use_other_database
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import SYNTAX
+from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import OK, Reply
 
@@ -90,6 +90,8 @@ def _flushed(ctx: Context) -> None:
 )
 def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     """Exchanges the keys of two databases."""
+    if ctx.server.is_sharded:  # The shards could not swap at the same moment.
+        raise CommandError("ERR SWAPDB is not allowed in cluster mode")
     use_other_database(ctx, "SWAPDB")
     first = database_index(index1, "ERR invalid first DB index")
     second = database_index(index2, "ERR invalid second DB index")

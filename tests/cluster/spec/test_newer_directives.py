@@ -113,7 +113,6 @@ def test_the_files_that_a_peer_ships_and_rewrites_start_a_node(
 @pytest.mark.parametrize(
     ("name", "value"),
     [
-        ("cluster-databases", "16"),
         ("hash-seed", "shared"),
         ("import-mode", "yes"),
         ("rdma-port", "6379"),
