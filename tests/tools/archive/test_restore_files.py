@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.archives import replay
 from starling.tools.lib.archives.download import BASE, STREAM
@@ -38,6 +39,19 @@ def test_a_snapshot_without_later_writes_needs_no_node(tmp_path, monkeypatch):
     monkeypatch.delattr(replay, "replayed")
     share = downloaded(tmp_path, "a", [(0, b"k", b"old")], IDLE)
     assert contents(replay.restore_files([share], tmp_path)) == {(0, b"k", b"old", 0)}
+
+
+def test_the_source_of_a_moving_slot_overrides_its_keys_only_in_their_databases(tmp_path):
+    keys = [(database, name, b"target") for database in (0, 2) for name in (b"{a}held", b"{a}deleted")]
+    target = downloaded(tmp_path, "target", keys, IDLE)
+    source = downloaded(tmp_path, "source", [(0, b"{a}held", b"source")], IDLE)
+    source.shard.state.in_doubt, source.shard.state.in_doubt_databases = ["{a}deleted"], [2]
+    target.arriving = {key_slot(b"a"): source.shard}
+    assert contents(replay.restore_files([source, target], tmp_path)) == {
+        (0, b"{a}held", b"source", 0),
+        (2, b"{a}held", b"target", 0),
+        (0, b"{a}deleted", b"target", 0),
+    }
 
 
 def test_a_snapshot_that_was_damaged_before_its_upload_is_refused(tmp_path):

@@ -143,4 +143,4 @@ def test_a_shard_gives_only_the_keys_of_its_slots_that_are_not_skipped(file):
         return [key.key for _, key in Inputs([shard], None).all_keys()]
 
     assert keys() == []
-    assert keys(b"cart:1", b"cart:2", skipped={b"cart:1"}) == [b"cart:2"]
+    assert keys(b"cart:1", b"cart:2", skipped={(0, b"cart:1"), (1, b"cart:2")}) == [b"cart:2"]

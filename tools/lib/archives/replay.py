@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, islice, takewhile
+from itertools import chain, islice, repeat, takewhile
 from pathlib import Path
 
 import redis
@@ -14,7 +14,7 @@ from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.tools.lib.archives.download import BASE, STREAM
 from starling.tools.lib.archives.points import ShardPoint, Share
 from starling.tools.lib.archives.temporary_node import replayed
-from starling.tools.lib.bulk.reading.inputs import InputFile
+from starling.tools.lib.bulk.reading.inputs import DatabaseKey, InputFile
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.bulk.writing.functions import library_name
 
@@ -93,14 +93,17 @@ def _libraries(rdb: RdbFile) -> dict[str, bytes]:
     return {library_name(each.code): each.code for each in parts if isinstance(each, FunctionLibrary)}
 
 
-def _keys(file: InputFile) -> Iterator[bytes]:
-    return (each.key for each in file.rdb.parts() if not isinstance(each, AuxField | FunctionLibrary))
+def _keys(file: InputFile) -> Iterator[DatabaseKey]:
+    keys = (each for each in file.rdb.parts() if not isinstance(each, AuxField | FunctionLibrary))
+    return ((each.database, each.key) for each in keys)
 
 
-def left_to_sources(share: Share, keys_of: Callable[[str], Iterable[bytes]]) -> set[bytes]:
+def left_to_sources(share: Share, keys_of: Callable[[str], Iterable[DatabaseKey]]) -> set[DatabaseKey]:
     """Of a slot that is moving here, the source's keys count, and so do its deletions that are in doubt."""
-    keys: set[bytes] = set()
+    keys: set[DatabaseKey] = set()
     for source in {each.stream: each for each in share.arriving.values()}.values():
-        held = chain(keys_of(source.stream), (each.encode("latin-1") for each in source.state.in_doubt))
-        keys.update(key for key in held if share.arriving.get(key_slot(key)) is source)
+        names = (each.encode("latin-1") for each in source.state.in_doubt)
+        deleted = zip(source.state.in_doubt_databases or repeat(0), names, strict=False)
+        held = chain(keys_of(source.stream), deleted)
+        keys.update(each for each in held if share.arriving.get(key_slot(each[1])) is source)
     return keys

@@ -28,6 +28,8 @@ from starling.tools.lib.storage import manifest
 from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
 
 Key: TypeAlias = KeyRecord | LargeKey | UnsupportedKey
+DatabaseKey: TypeAlias = tuple[int, bytes]
+"""A key's database and name."""
 AOF_ADVICE = "To restore an AOF, start a node from it and back up that node"
 _EXPIRY_MAX_MS = (1 << 63) - 1
 
@@ -42,8 +44,8 @@ class InputFile:
     """The slots of the shard that has just sent the file, if it belongs to no backup."""
     backup_files: int = 0
     """How many files its backup has."""
-    skipped: Container[bytes] = ()
-    """The keys to leave out, in any database."""
+    skipped: Container[DatabaseKey] = ()
+    """The keys to leave out."""
     skipped_libraries: Container[bytes] = ()
     """The code of the function libraries to leave out."""
     point_ms: int = 0
@@ -246,7 +248,7 @@ class Inputs:
             if type(part) is KeyRecord or isinstance(part, (LargeKey, UnsupportedKey)):
                 if (slot := key_slot(part.key)) not in slots:
                     self.stray_key = file, part.key
-                elif part.key not in skipped:
+                elif not (skipped and (part.database, part.key) in skipped):
                     if file.shift_ms and not isinstance(part, UnsupportedKey):
                         _shift(part, file.shift_ms)
                     yield slot, part

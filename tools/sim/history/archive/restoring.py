@@ -67,9 +67,9 @@ class Restorer:
             assert shard.snapshot is not None
             held[shard.stream] = self._replay(catalog, shard.snapshot, files[shard.stream].getvalue())
         for share in shares:
-            skipped, slots = left_to_sources(share, held.__getitem__), share.slots
+            skipped, slots = left_to_sources(share, lambda name: ((0, k) for k in held[name])), share.slots
             for key, value in held[share.shard.stream].items():
-                if key not in skipped and key_slot(key) in slots:
+                if (0, key) not in skipped and key_slot(key) in slots:
                     restored.doubled += [key] * (key in restored.values)
                     restored.values[key] = value
         return restored
