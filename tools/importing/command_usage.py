@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator
 
 from starling.tools.lib.client.connection import Client, ServerError
 from starling.tools.lib.console.units import counted
+from starling.tools.lib.nodes.keyspace import select_refusal
 
 _BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel", "_ft.")
 _OUR_OWN = ("ft.syndump", "ft.config")
 """A backup or rehearsal runs these, and reports the synonyms and the dialect that it finds."""
-_NEED_DATABASES = ("move", "swapdb")
 
 
 def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool) -> Iterator[str]:
@@ -35,9 +35,10 @@ def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_s
         yield f"cannot tell which of the source's commands the target has: {described}"
         return
     refused, limited = [], []
+    not_on_shards = ("swapdb", "move") if calls["move"] and select_refusal(target, 1) else ("swapdb",)
     for name, entry in zip(names, described[1:], strict=True):
         text = f"{name.replace('|', ' ').upper()} ({counted(calls[name], 'call')})"
-        if entry is None or (gains_slots and name in _NEED_DATABASES):
+        if entry is None or (gains_slots and name in not_on_shards):
             refused.append(text)
         elif gains_slots and (name == "exec" or b"movablekeys" in entry[2] or entry[3] != entry[4]):
             limited.append(text)

@@ -14,7 +14,7 @@ from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.options import ImportOptions
-from starling.tools.importing.routing import SELECT_ONE, StreamRouter
+from starling.tools.importing.routing import StreamRouter
 from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
@@ -31,6 +31,7 @@ from starling.tools.lib.console.output import out, say
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.keyspace import missing_database
 from starling.tools.lib.nodes.preflight import DeniedError, denials, require_size
 
 _CAUGHT_UP_S = 0.2
@@ -59,6 +60,8 @@ class Copy:
         self.feeds: dict[frozenset[int], Feed] = {}
         self.indexes = IndexCopy(skips=options.skip_unsupported)
         self._target, self._database = target, options.database
+        self._last_database = 0
+        """The highest one that the target is known to have."""
         self._blame, self._forwards_functions = source.blamed, source.streams_functions
 
     def close(self) -> None:
@@ -126,19 +129,22 @@ class Copy:
         for keys in (survey.unsupported, survey.unfit):
             if keys.count:
                 raise AdminError(f"the target cannot hold {counted(keys.count, 'key')}: {keys}")
-        if not target.has_database(last := max(survey.keys, default=0)):
-            advice = (
-                f", which shards lack. {SELECT_ONE}"
-                if self._target.is_sharded
-                else "; raise the target's `databases`"
-            )
-            raise AdminError(f"the source uses database {last}{advice}")
+        self._require_database(max(survey.keys, default=0))
         target.require_memory(target.layout, survey.slot_bytes)
         for primary in self._target.primaries():
             require_size(primary, survey.largest_bytes)
             for denial in denials(primary, sorted(survey.commands)):
                 if denial.by_acl:  # CLUSTER IMPORTAPPLY ignores rename-command.
                     raise DeniedError(primary, denial)
+
+    def _require_database(self, database: int) -> None:
+        """CLUSTER IMPORTAPPLY acts as a replica would, so it can fill a database that clients cannot use."""
+        if database > self._last_database:
+            if missing := missing_database(self._target.primaries(), database):
+                raise AdminError(
+                    f"the source uses {missing}, or pass --database N to import one database into database 0"
+                )
+            self._last_database = database
 
     def write(self, snapshots: Snapshots, writers: Writers) -> None:
         """Replaces the keys in the snapshots' slots, and reads every key back."""
@@ -169,6 +175,7 @@ class Copy:
                 slots,
                 self._database,
                 is_sharded=self._target.is_sharded,
+                require_database=self._require_database,
                 forwards_functions=self._forwards_functions,
                 indexes=self.indexes if self._decides_indexes(slots) else None,
             )

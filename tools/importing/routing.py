@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import pairwise
 
 import starling.cluster.commands  # noqa: F401 - importing it registers all commands
@@ -21,7 +21,6 @@ _NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"sp
 _OF_A_RESHARD = (b"restore-asking", b"trimslots", b"cluster")
 _KEYS_SHOWN = 5
 _NEEDS_ONE_SLOT = "whose keys are in different slots. On shards, the application must give them one hash tag"
-SELECT_ONE = "Pass --database N to import one database into database 0"
 
 
 class ReshardError(AdminError):
@@ -37,7 +36,8 @@ class ReshardError(AdminError):
 class StreamRouter:
     """Applies the stream of the source shard that owns `slots`. `database`, if set, selects one database.
 
-    `indexes` is given for the one stream that decides the search indexes.
+    `indexes` is given for the one stream that decides the search indexes. `require_database` raises
+    AdminError if the target lacks a database.
     """
 
     def __init__(
@@ -47,10 +47,11 @@ class StreamRouter:
         database: int | None,
         *,
         is_sharded: bool,
+        require_database: Callable[[int], None],
         forwards_functions: bool,
         indexes: IndexCopy | None = None,
     ) -> None:
-        self._indexes = indexes
+        self._indexes, self._require_database = indexes, require_database
         self._writers, self._slots, self._selected = writers, slots, database
         self._is_sharded, self._forwards_functions = is_sharded, forwards_functions
         self._needs_keys = is_sharded or len(slots) < SLOTS
@@ -79,7 +80,7 @@ class StreamRouter:
                 self._writers.clear(self._slots, database if is_one else None)
                 if self._indexes is not None and (name == b"flushall" or not database):
                     self._indexes.replace(self._writers, [])
-            elif name in (b"swapdb", b"move", b"copy") and (self._is_sharded or self._selected is not None):
+            elif name in (b"swapdb", b"move", b"copy"):
                 self._between_databases(name, database, argv)
             elif name == b"lset":
                 self._route(name, database, (translate(argv, (), 0) or [argv])[0])
@@ -96,11 +97,12 @@ class StreamRouter:
         if batches and batches[-1][0] == database:
             batches[-1][1].append(argv)
         else:
+            self._require_database(database)
             batches.append((database, [argv]))
 
     def _between_databases(self, name: bytes, origin: int, argv: list[bytes]) -> None:
-        """Handles a command that names a database, when the target gets only one."""
-        ours, options = self._selected or 0, [arg.lower() for arg in argv[3:]]
+        """Handles a command that names a database."""
+        ours, options = self._selected, [arg.lower() for arg in argv[3:]]
         if name == b"copy":
             named = [int(options[at + 1]) for at, each in enumerate(options) if each == b"db"]
             destination = (origin, *named)[-1]
@@ -109,7 +111,12 @@ class StreamRouter:
         if origin == destination:
             if name == b"copy":
                 self._route(name, origin, [*argv[:3], b"REPLACE"])
-        elif self._selected is None or destination == ours or (name, origin) == (b"swapdb", ours):
+        elif ours is None:
+            if name == b"swapdb" and self._is_sharded:
+                raise _refusal(argv, argv[1:3], "which shards refuse. The application must do without it")
+            self._require_database(max(origin, destination))
+            self._route(name, origin, argv)
+        elif destination == ours or (name, origin) == (b"swapdb", ours):
             raise _refusal(argv, argv[1:3], "which needs a second database")
         elif name == b"move":
             self._route(b"del", origin, [b"DEL", argv[1]])
@@ -119,8 +126,6 @@ class StreamRouter:
             if database != self._selected:
                 return
             database = 0
-        elif database and self._is_sharded:
-            raise _refusal(argv, argv[1:2], f"in database {database}, which shards lack. {SELECT_ONE}")
         if not self._needs_keys:
             self._add(0, database, argv)
             return

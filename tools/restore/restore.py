@@ -27,6 +27,7 @@ from starling.tools.lib.console.output import out, say
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
+from starling.tools.lib.nodes.keyspace import missing_database
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import require_commands, require_size
 from starling.tools.lib.nodes.retry import UnstableClusterError, await_target, is_transient
@@ -226,10 +227,9 @@ class Restore:
             kind = UnstableClusterError if layout.unreachable else AdminError
             raise kind(layout.describe_uncovered())
         for database, keys in sorted(self._survey.keys.items()):
-            if not self._target.has_database(database):
+            if missing := missing_database(self._target.primaries(layout), database):
                 raise AdminError(
-                    f"the files have {counted(keys, 'key')} in database {database}, which the target lacks. "
-                    "Raise its `databases` unless it is sharded. Pass --database N to "
+                    f"the files have {counted(keys, 'key')} in {missing}, or pass --database N to "
                     "restore one database into database 0"
                 )
         survey = self._survey

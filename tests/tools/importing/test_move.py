@@ -24,6 +24,7 @@ from tests.tools.importing.sides import HOST, KILLED_AT, Side, application, key_
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("move"), pytest.mark.timeout(900)]
 
+DATABASES = 3
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 COPYING, CLOSING = "CLUSTER IMPORT START", "CONFIG SET min-replicas-to-write"
 STAGES = [COPYING, "CLUSTER IMPORTAPPLY", CLOSING, "CLUSTER IMPORT COMPLETE", "CLUSTER IMPORT END"]
@@ -33,6 +34,7 @@ FIRST, MIDDLE, LAST = map(key_in, (0, 6000, 16383))
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     options = {"appendonly": "yes", "cluster_fast_failover": "yes", "node_timeout_ms": 5000}
+    options["cluster_databases"] = DATABASES
     with Cluster(tmp_path_factory.mktemp("target"), primaries=4, replicas=1, **options) as started:
         yield started
 
@@ -68,13 +70,13 @@ def move(starling, new):
     )
 
 
-def assert_moved(old, new, counters=None):
+def assert_moved(old, new, counters=None, databases=1):
     until(
         "the cluster",
         lambda: all(b"state:fail" not in node.do("CLUSTER", "INFO") for node in old.primaries()),
     )
     assert not old.accepts_writes()
-    assert new.content() == old.content()
+    assert new.content(databases) == old.content(databases)
     assert {key: int(new.run(f"GET {key}")) for key in counters or ()} == (counters or {})
     assert all(b"import_stage" not in new.ask(node, ("INFO",))[0] for node in new.primaries())
 
@@ -123,16 +125,19 @@ def test_a_cluster_moves_under_load_and_stays_closed(kind, launch, new, move, be
 def test_one_server_is_split_into_shards(launch, new, move, before):
     primary, replica = servers = [launch("redis-8.8", config="") for _ in range(2)]
     fill(primary, "redis-8.8")
-    primary.run("SELECT 1", "FLUSHDB", "SELECT 2", "FLUSHDB", "SELECT 3", "FLUSHDB", "SELECT 0")
+    primary.run("SELECT 3", "FLUSHDB", "SELECT 0", "SET moved 1", "MOVE moved 1", "SWAPDB 1 1")
     primary.do("ARGET", "absent", 0)
     primary.run("MGET a b")
     replica.replicate(primary)
     writes = "MSET a 1 b 2 c 3 d 4", "MULTI", "INCR a", "INCR b", "EXEC", "DEL c d", "MSETNX e 1 f 2"
-    before(COPYING, lambda: primary.run(*writes, "MSETEX 2 g 1 h 2 NX EX 999", "COPY a {a}2 DB 0"))
+    writes += "MSETEX 2 g 1 h 2 NX EX 999", "COPY a {a}2 DB 0", "SWAPDB 1 1", "SELECT 2", "FLUSHDB"
+    writes += "MSET a 5 b 6", "MOVE a 1", "COPY b {b}2 DB 1", "COPY b b DB 0 REPLACE", "SELECT 0"
+    before(COPYING, lambda: primary.run(*writes))
     output = move(Side(servers))
-    assert re.search(r"would refuse: .*ARGET \(1 call\)", output)
+    refused = re.search("would refuse: .*", output)[0]
+    assert "ARGET (1 call)" in refused and "SWAPDB" in refused and not re.search(r"\bMOVE", refused)
     assert re.search("share a slot.*MGET", output)
-    assert_moved(Side(servers), new)
+    assert_moved(Side(servers), new, databases=DATABASES)
     replica.run("REPLICAOF NO ONE")
     assert not Side(servers).accepts_writes()
 
@@ -143,8 +148,9 @@ def test_one_server_is_split_into_shards(launch, new, move, before):
     [
         (["SET a 1", "RENAME a b"], "RENAME on .a., .b."),
         (["RPUSH l 1", "SORT l BY w* STORE {l}2"], r"SORT on .*w\*"),
-        (["SELECT 2", "SET a 1"], "SET on .a., in database 2.*--database"),
-        (["SET a 1", "MOVE a 1"], "MOVE on .a."),
+        (["SELECT 3", "SET a 1"], "uses database 3.*`cluster-databases`.*--database"),
+        (["SET a 1", "MOVE a 3"], "uses database 3"),
+        (["SWAPDB 0 1"], "SWAPDB on .0., .1., which shards refuse"),
         (["DEBUG POPULATE 1"], "verification failed"),
     ],
 )
@@ -179,6 +185,22 @@ def test_flushall_clears_only_the_slots_of_its_shard(old, new, move, before):
     move(old)
     assert new.run(f"GET {MIDDLE}") == b"1"
     assert_moved(old, new)
+
+
+def test_the_databases_of_a_valkey_cluster_are_kept(launch, new, move, before):
+    old = redis_cluster(launch, "valkey-9.1", 0, "--cluster-databases", "16")
+    for key in (FIRST, key_in(5000), MIDDLE, LAST):
+        old.run(f"SET {key} 0", "SELECT 1", f"SET {key} 1")
+
+    def write():
+        old.run("SELECT 1", f"COPY {FIRST} {FIRST} DB 2")
+        old.run("MULTI", "SELECT 1", f"MOVE {LAST} 2", "SELECT 2", f"INCR {LAST}", "EXEC")
+        old.ask(old.nodes[0], ("SELECT", 1), ("FLUSHDB",))
+
+    before(COPYING, write)
+    move(old)
+    assert_moved(old, new, databases=DATABASES)
+    assert [new.run(f"SELECT {at}", f"GET {key}") for at, key in ((1, MIDDLE), (2, LAST))] == [b"1", b"2"]
 
 
 def test_a_rehearsal_changes_neither_side(server, new, starling):

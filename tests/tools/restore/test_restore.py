@@ -144,7 +144,8 @@ def test_databases_are_kept_or_refused_or_selected(server, starling_nodes, starl
     starling("restore", at(target.port), path, "--yes")
     assert [contents(target.port, database=each)[b"key"][1] for each in (0, 5)] == [b"zero", b"five"]
     where = at(starling_nodes.entry().port)
-    assert "1 key in database 5, which the target lacks" in starling("restore", where, path, "--yes", code=1)
+    refusal = starling("restore", where, path, "--yes", code=1)
+    assert "1 key in database 5, which the target refuses" in refusal and "`cluster-databases`" in refusal
     assert not contents(*ports(starling_nodes))
     starling("restore", where, path, "--yes", "--database", 5)
     assert contents(*ports(starling_nodes))[b"key"][1] == b"five"

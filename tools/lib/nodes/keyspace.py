@@ -1,16 +1,17 @@
 """Helpers that count keys and run commands in each numbered database of a cluster node.
 
-Valkey 9 allows several databases in cluster mode. COUNTKEYSINSLOT, GETKEYSINSLOT and MIGRATE see only the
-selected one, but a node that loses a slot deletes its keys in all of them.
+Starling and Valkey 9 allow several databases in cluster mode. COUNTKEYSINSLOT, GETKEYSINSLOT and MIGRATE see
+only the selected one, but a slot changes owner in all of them.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
-from starling.tools.lib.client.connection import Arg, Client, ServerError, checked
+from starling.tools.lib.client.connection import Arg, Client, ServerError, checked, config, info
+from starling.tools.lib.client.refusals import Refusal
 
 
 def database_sizes(client: Client) -> dict[int, int]:
@@ -44,8 +45,42 @@ def in_database(
         return client.pipeline([*requests, ("SELECT", 0)], timeout_s=timeout_s)[:-1]
 
 
+def select_refusal(client: Client, database: int) -> str:
+    """Returns the node's error message if it lacks the database or cannot use it yet, and otherwise ""."""
+    try:
+        in_database(client, database, [])
+    except ServerError as error:
+        if error.code != "ERR" or Refusal.UNKNOWN_COMMAND.matches(error):
+            raise
+        return str(error)
+    return ""
+
+
+def missing_database(primaries: Iterable[Client], database: int) -> str:
+    """Says why a target cannot take keys in a database, and what to do about it. Returns "" if it can."""
+    for client in primaries:
+        if refusal := select_refusal(client, database):
+            is_cluster = info(client, "cluster").get("cluster_enabled") == "1"
+            is_sharded = is_cluster and config(client, "cluster-unsharded") != "yes"
+            directive = "cluster-databases" if is_sharded else "databases"
+            # A node that has the database refuses it until all members have been upgraded.
+            has_it = database < int(config(client, directive) or 0)
+            remedy = "Finish its upgrade" if has_it else f"Raise `{directive}` on all its nodes"
+            return f"database {database}, which the target refuses ({refusal}). {remedy}"
+    return ""
+
+
+def keys_in_slot(client: Client, database: int, slot: int, limit: int) -> list[bytes]:
+    keys: list[bytes]
+    [keys] = checked(in_database(client, database, [("CLUSTER", "GETKEYSINSLOT", slot, limit)]))
+    return keys
+
+
+def count_in_database(client: Client, database: int, slots: Iterable[int]) -> list[int]:
+    return checked(in_database(client, database, [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]))
+
+
 def count_in_slots(client: Client, slots: Sequence[int]) -> list[int]:
     """Returns the node's number of keys in each of the slots, summed over all databases."""
-    requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]
-    counts = [checked(in_database(client, database, requests)) for database in databases(client)]
+    counts = [count_in_database(client, database, slots) for database in databases(client)]
     return [sum(of_slot) for of_slot in zip(*counts, strict=True)]

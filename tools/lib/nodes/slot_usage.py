@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from starling.tools.lib.client.connection import Client, ServerError, checked, info, show
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.keyspace import count_in_slots, database_sizes, in_database
+from starling.tools.lib.nodes.keyspace import count_in_database, count_in_slots, database_sizes, in_database
 from starling.tools.lib.nodes.slots import SLOT_COUNT
 
 SlotStats = dict[int, dict[str, int]]
@@ -137,7 +137,7 @@ def _sampled_bytes(client: Client, slots: Collection[int]) -> dict[int, int]:
 
 
 def _sample_sizes(client: Client, database: int, slots: list[int]) -> list[int]:
-    counts = checked(in_database(client, database, [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]))
+    counts = count_in_database(client, database, slots)
     listing = [("CLUSTER", "GETKEYSINSLOT", slot, _SAMPLED_KEYS) for slot in slots]
     samples = checked(in_database(client, database, listing))
     requests = [("MEMORY", "USAGE", key) for keys in samples for key in keys]

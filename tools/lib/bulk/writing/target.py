@@ -11,7 +11,6 @@ from starling.protocol.rdb import versions
 from starling.protocol.rdb.records import Record
 from starling.protocol.value_types import DECLARED
 from starling.tools.lib.client.connection import Client, ServerError, config, info, show
-from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import database_sizes
@@ -113,15 +112,6 @@ class Target:
                     f"the keys need at least {show_bytes(needed)} on {show(shard.primary)}{beside}, "
                     f"but its maxmemory is {show_bytes(maxmemory)}{advice}"
                 )
-
-    def has_database(self, database: int) -> bool:
-        for client in self.primaries() if database else ():
-            selected, _ = client.pipeline([("SELECT", database), ("SELECT", 0)])
-            if isinstance(selected, ServerError):
-                if selected.code != "ERR" or Refusal.UNKNOWN_COMMAND.matches(selected):
-                    raise selected
-                return False
-        return True
 
 
 def _rdb_version(fields: dict[str, str]) -> int:
