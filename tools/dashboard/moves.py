@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from starling.tools.lib.client.connection import Client
 from starling.tools.lib.live.monitor import NodeStatus
 from starling.tools.lib.monitoring.timeline import MERGE_WINDOW_MS, ClusterEvent
+from starling.tools.lib.nodes.keyspace import count_in_slots
 from starling.tools.lib.nodes.migrations import Dialect, SlotMigration, dialect_of, running_migrations
 from starling.tools.lib.nodes.slots import ranges
 from starling.tools.lib.nodes.topology import parse_nodes
@@ -68,7 +69,7 @@ class Moves:
         lines = client.text("CLUSTER", "NODES").splitlines()
         (me,) = parse_nodes(next(line for line in lines if "myself" in line), node.address)
         found = _Open({}, Counter())
-        counts = client.call_all([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in me.migrating])
+        counts = count_in_slots(client, [*me.migrating]) if me.migrating else []
         for (slot, target_id), count in zip(me.migrating.items(), counts, strict=True):
             found.slots.setdefault(target_id, []).append(slot)
             found.keys[target_id] += count

@@ -8,9 +8,10 @@ from contextlib import closing
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.lib.client.connection import show
+from starling.tools.lib.client.connection import Client, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.live.monitor import ClusterMonitor
+from starling.tools.lib.nodes.keyspace import count_in_slots, databases, in_database, keys_in_slot
 from starling.tools.lib.nodes.slot_usage import measured_bytes
 from starling.tools.lib.nodes.slots import SLOT_COUNT
 
@@ -36,12 +37,8 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
         raise AdminError(f"No node serves slot {slot}")
     around = range(max(0, slot - _NEIGHBOURS_PER_SIDE), min(SLOT_COUNT, slot + _NEIGHBOURS_PER_SIDE + 1))
     with closing(monitor.client(owner)) as client:
-        (keys,) = client.call_all([("CLUSTER", "GETKEYSINSLOT", slot, _KEYS_MAX)])
-        counts = client.call_all([("CLUSTER", "COUNTKEYSINSLOT", each) for each in around])
-        # Tolerate errors: a key may be gone by now, the cluster may be down, and OBJECT IDLETIME fails under
-        # an LFU policy.
-        sizes = client.pipeline([("MEMORY", "USAGE", key) for key in keys])
-        idle = client.pipeline([("OBJECT", "IDLETIME", key) for key in keys])
+        counts = count_in_slots(client, around)
+        keys, sizes, idle = _sample(client, slot)
         whole = measured_bytes(client, [slot])
     idle_s = [seconds for seconds in idle if isinstance(seconds, int)]
     measured = [size for size in sizes if isinstance(size, int)]
@@ -54,8 +51,24 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
         "asked": len(keys),
         "bytes": whole[slot] if whole else sampled,
         "used_lately": sum(seconds <= _RECENT_S for seconds in idle_s) if idle_s or not keys else None,
-        "some": [key.decode(errors="replace") for key in keys[:_SHOWN_MAX]],
+        "some": keys[:_SHOWN_MAX],
         "around": [
             (each, count if each in owner.slots else None) for each, count in zip(around, counts, strict=True)
         ],
     }
+
+
+def _sample(client: Client, slot: int) -> tuple[list[str], list[Any], list[Any]]:
+    """Returns the labels of some keys of a slot, and the replies with their sizes and idle times.
+
+    A reply may be an error: a key may be gone by now, the cluster may be down, and OBJECT IDLETIME fails
+    under an LFU policy.
+    """
+    labels: list[str] = []
+    sizes, idle = [], []
+    for database in databases(client):
+        keys = keys_in_slot(client, database, slot, _KEYS_MAX - len(labels))
+        labels += (key.decode(errors="replace") + (f" (db {database})" if database else "") for key in keys)
+        sizes += in_database(client, database, [("MEMORY", "USAGE", key) for key in keys])
+        idle += in_database(client, database, [("OBJECT", "IDLETIME", key) for key in keys])
+    return labels, sizes, idle

@@ -24,6 +24,7 @@ from starling.tools.lib.monitoring.timeline import Observation
 from starling.tools.lib.nodes import topology
 from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
 from starling.tools.lib.nodes.replicas import in_sync_replicas, shortage
+from starling.tools.lib.nodes.slot_usage import key_counts
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import own_view, view
 from starling.tools.testing.autopilot import Autopilot
@@ -245,8 +246,7 @@ class RunningCluster:
         self.event_log.note(f"move {count} slots from {source.port} to {target.port}")
         with self._topology() as cluster:
             source_member, receiver = (cluster.find(show(node.admin.address)) for node in (source, target))
-            requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in source_member.slots]
-            keys = dict(zip(source_member.slots, source.admin.call_all(requests), strict=True))
+            keys = key_counts(source.admin, source_member.slots)
             fullest = sorted(source_member.slots, key=lambda slot: (-keys[slot], slot))[:count]
             moves = [Move(slot, source_member.id, receiver.id) for slot in fullest]
             move_slots(cluster, moves, SilentProgress(), method=how)

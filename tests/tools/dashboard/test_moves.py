@@ -21,6 +21,7 @@ def test_open_and_moved_slots_are_reported_per_source_and_target(monkeypatch: py
     fake, moves = three_primaries(), Moves()
     a, b = fake.nodes[1].id, fake.nodes[2].id
     fake.nodes[1].migrating = {1: b, 2: b}
+    fake.nodes[1].other_databases = {3: {1: {b"k": b"v"}}}
     poll(moves, fake)
     ages_s = {b: 5, "another": 0}
     events = [
@@ -29,7 +30,7 @@ def test_open_and_moved_slots_are_reported_per_source_and_target(monkeypatch: py
         )
         for node, age_s in ages_s.items()
     ]
-    expected = {"from": a, "to": b, "open": [(1, 2)], "keys": 10, "moved": 2}
+    expected = {"from": a, "to": b, "open": [(1, 2)], "keys": 11, "moved": 2}
     assert moves.to_json(events) == [expected]
     events[0].last_ms -= 10_000
     assert moves.to_json(events) == [expected | {"moved": 0}]

@@ -31,6 +31,13 @@ def test_keys_memory_and_recent_use_are_reported() -> None:
     }
 
 
+def test_the_keys_of_all_databases_are_reported() -> None:
+    fake = four_nodes()
+    fake.nodes[1].other_databases = {3: {1: {b"1:0": b"v"}}}
+    found = inspected(fake, "1")
+    assert (found["keys"], found["bytes"], found["some"][4:]) == (6, 600, ["1:4", "1:0 (db 3)"])
+
+
 def test_neighbouring_slots_of_other_nodes_have_no_count() -> None:
     around = inspected(four_nodes(), "5461")["around"]
     assert around[0] == (5441, None)

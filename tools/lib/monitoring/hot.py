@@ -14,7 +14,7 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.lib.client.connection import Client, checked, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.monitoring.sampling import Key, sample_requests
-from starling.tools.lib.nodes.keyspace import count_in_slots, database_sizes, in_database
+from starling.tools.lib.nodes.keyspace import count_in_slots, database_sizes, in_database, keys_in_slot
 from starling.tools.lib.nodes.slot_usage import SlotStats, growth, has_metric, slot_stats
 from starling.tools.lib.nodes.topology import Cluster, Member
 
@@ -209,9 +209,7 @@ def _largest_keys(
 
 def _candidates(client: Client, database: int, budget: int, slots: Iterable[int]) -> Iterator[list[bytes]]:
     for slot in slots:
-        yield checked(
-            in_database(client, database, [("CLUSTER", "GETKEYSINSLOT", slot, _KEYS_PER_PIPELINE)])
-        )[0]
+        yield keys_in_slot(client, database, slot, _KEYS_PER_PIPELINE)
     cursor = b"0"
     while budget > 0:
         request = ("SCAN", cursor, "COUNT", min(budget, _KEYS_PER_PIPELINE))
