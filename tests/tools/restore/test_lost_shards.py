@@ -14,8 +14,9 @@ from starling.testing import Server
 from starling.tools.lib.archives.catalog import open_catalog
 from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.bulk.writing.passes import Passes
-from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.client.connection import ServerError, checked
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.keyspace import database_sizes, in_database
 from starling.tools.lib.storage.locations import Folder
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
@@ -139,10 +140,13 @@ def test_a_shard_that_returns_midway_keeps_its_newer_data(tmp_path, starling, mo
     backup, foreign = tmp_path / "backup", tmp_path / "foreign"
     with Server() as other:
         starling("backup", at(other.port), foreign)
-    with small_shard(tmp_path, replicas=0, write_acks=0) as (cluster, (lost,), where):
+    options = {"replicas": 0, "write_acks": 0, "directives": {"cluster-databases": 4}}
+    with small_shard(tmp_path, **options) as (cluster, (lost,), where):
         restore = "restore", where, "--lost-shards", "--yes"
+        checked(in_database(lost.admin, 3, [("SET", KEYS[1], "other")]))
         starling("backup", where, backup)
         lost.admin.call("DEL", KEYS[0])
+        checked(in_database(lost.admin, 3, [("DEL", KEYS[1])]))
         lost.admin.call("SAVE")
         lost.kill()
         until("the failure", lambda: "no-successor" in run("status", where), pause_s=0.2)
@@ -153,10 +157,12 @@ def test_a_shard_that_returns_midway_keeps_its_newer_data(tmp_path, starling, mo
         cluster.wait_ok()
         assert "drops its restored keys" in starling("fix", where)
         assert held(cluster.nodes) == DATA | {KEYS[0]: None}
+        assert not any(3 in database_sizes(node.admin) for node in cluster.nodes)
 
         lost.kill()
-        assert f"Restored and verified {len(DATA)} keys" in starling(*restore, backup)
+        assert f"Restored and verified {len(DATA) + 1} keys" in starling(*restore, backup)
         until("the keys", lambda: held(cluster.nodes) == DATA)
+        assert in_database(cluster.primary_of(KEYS[1]).admin, 3, [("GET", KEYS[1])]) == [b"other"]
 
 
 def test_after_fix_the_errors_and_warnings_name_the_command_that_adds_the_keys(tmp_path, starling):

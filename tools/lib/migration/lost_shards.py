@@ -9,11 +9,20 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import compress
 
-from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, info, key_count, show
+from starling.tools.lib.client.connection import (
+    Client,
+    ServerError,
+    UnreachableError,
+    checked,
+    info,
+    key_count,
+    show,
+)
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.migration.transfer import set_slots
-from starling.tools.lib.nodes.keyspace import count_in_slots
+from starling.tools.lib.nodes.keyspace import count_in_database, database_sizes, in_database, keys_in_slot
 from starling.tools.lib.nodes.migrations import cluster_migrations
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member
@@ -145,9 +154,10 @@ def cancel_needless_restores(cluster: Cluster, report: Report) -> bool:
 
 def delete_restored(primary: Client, slots: Sequence[int]) -> None:
     """Empties slots that the primary is restoring."""
-    for slot, count in zip(slots, count_in_slots(primary, slots), strict=True):
-        while count and (keys := primary.call("CLUSTER", "GETKEYSINSLOT", slot, _DELETED_AT_ONCE)):
-            primary.call_all([("ASKING",), ("UNLINK", *keys)])
+    for database in database_sizes(primary):
+        for slot in compress(slots, count_in_database(primary, database, slots)):
+            while keys := keys_in_slot(primary, database, slot, _DELETED_AT_ONCE):
+                checked(in_database(primary, database, [("ASKING",), ("UNLINK", *keys)]))
 
 
 def in_hand_over(cluster: Cluster) -> frozenset[int]:
