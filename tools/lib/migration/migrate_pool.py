@@ -43,7 +43,12 @@ class MigratePool:
         self._clients: list[Client] = []
 
     def run(
-        self, source: Client, requests: Sequence[Sequence[Arg]], connections: int, timeout_s: float
+        self,
+        source: Client,
+        database: int,
+        requests: Sequence[Sequence[Arg]],
+        connections: int,
+        timeout_s: float,
     ) -> list[Any]:
         """Returns the replies in the order of the requests. Raises UnstableClusterError for any error but
         BUSYKEY.
@@ -53,7 +58,7 @@ class MigratePool:
         try:
             reads = [
                 client.begin(requests[index::count], timeout_s)
-                for index, client in enumerate(self._connections(source, count))
+                for index, client in enumerate(self._connections(source, database, count))
             ]
             for index, read in enumerate(reads):
                 replies[index::count] = read()
@@ -66,13 +71,18 @@ class MigratePool:
             raise UnstableClusterError(str(error)) from error
         return replies
 
-    def _connections(self, source: Client, count: int) -> list[Client]:
+    def _connections(self, source: Client, database: int, count: int) -> list[Client]:
         if self._clients and self._clients[0].address != source.address:
             self.close()
         while len(self._clients) < count:
             self._clients.append(Client(source.address, self._access))
             # With the same name, they keep `starling fix` away until their commands have ended.
             self._clients[-1].setup = source.setup
+        setup = [*source.setup, ("SELECT", database)] if database else source.setup
+        for client in self._clients[:count]:
+            if client.setup != setup:
+                client.call("SELECT", database)  # Errors of the setup are ignored.
+                client.setup = setup
         return self._clients[:count]
 
     def close(self) -> None:

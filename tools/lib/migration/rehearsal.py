@@ -9,12 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from starling.protocol.rdb.errors import quote_key
-from starling.tools.lib.client.connection import Client, ServerError, checked, info
+from starling.tools.lib.client.connection import Client, ServerError, info
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.migration.transfer import REPLY_TIMEOUT_S, migrate_command
-from starling.tools.lib.nodes.keyspace import database_sizes, in_database
+from starling.tools.lib.nodes.keyspace import (
+    count_in_database,
+    database_sizes,
+    in_database,
+    keys_in_slot,
+    missing_database,
+)
 from starling.tools.lib.nodes.preflight import BULK_BYTES_DEFAULT, request_limit, require_commands
 from starling.tools.lib.nodes.retry import is_transient
 from starling.tools.lib.nodes.slot_usage import Volume
@@ -33,6 +39,10 @@ def rehearse(cluster: Cluster, source: Member, target: Member, volumes: Mapping[
     if not counts:
         return
     require_commands(ours, ["MIGRATE"])
+    for database in filter(None, database_sizes(ours)):
+        missing = missing_database([theirs], database)
+        if missing and any(count_in_database(ours, database, counts)):
+            raise AdminError(f"the slots have keys in {missing}")
     for slot, database, keys in _keys(ours, dict.fromkeys(counts, 1)):
         advice = "Check tls-cluster, and the target's maxclients and protected-mode"
         _send(cluster, source, target, (slot, database, keys[0]), advice)
@@ -73,7 +83,7 @@ def _keys(client: Client, counts: Mapping[int, int]) -> Iterator[tuple[int, int,
     """Yields a slot, a database, and up to the given number of its keys there."""
     for database in database_sizes(client):
         for slot, count in counts.items():
-            if keys := checked(in_database(client, database, [("CLUSTER", "GETKEYSINSLOT", slot, count)]))[0]:
+            if keys := keys_in_slot(client, database, slot, count):
                 yield slot, database, keys
 
 

@@ -181,8 +181,8 @@ class Transfer:
         sent = [{(database, key) for key in keys} - self._in_doubt for keys in batches]
         self._in_doubt.update(*sent)
         client = self._cluster.client(source)
-        if min(self._connections, len(requests)) > 1 and not database:
-            replies = self._pool.run(client, requests, self._connections, REPLY_TIMEOUT_S)
+        if min(self._connections, len(requests)) > 1:
+            replies = self._pool.run(client, database, requests, self._connections, REPLY_TIMEOUT_S)
         else:
             replies = in_database(client, database, requests, timeout_s=REPLY_TIMEOUT_S)
         busy = list(map(is_busy_key, replies))

@@ -11,6 +11,7 @@ from starling.testing import Cluster, Options
 from starling.tools.lib.client.connection import config, info
 from starling.tools.lib.histories.recording import tag_of
 from starling.tools.lib.migration.migrate_pool import CONNECTIONS_MAX, connections_for
+from starling.tools.lib.nodes.keyspace import database_sizes, in_database
 from starling.tools.lib.nodes.slot_usage import Volume
 from starling.tools.lib.nodes.topology import view
 
@@ -33,25 +34,27 @@ def test_the_slot_with_the_largest_batch_limits_the_connections(volume, count):
 
 @pytest.fixture
 def cluster(tmp_path):
-    directives = {"appendonly": "yes", "appendfsync": "always"}
+    directives = {"appendonly": "yes", "appendfsync": "always", "cluster-databases": 4}
     with Cluster(tmp_path, Options(replicas=0, node_timeout_ms=15_000, directives=directives)) as running:
         yield running
 
 
-def move_a_large_slot(cluster, prepare):
+def move_a_large_slot(cluster, prepare, databases=(0,)):
     """Returns the number of connections on which the source has sent keys."""
     source, target = cluster.nodes[:2]
     tag = tag_of(min(view(source.admin)[0].slots))
-    source.admin.call("MSET", *(arg for number in range(KEYS) for arg in (f"{tag}{number}", number)))
+    fill = "MSET", *(arg for number in range(KEYS) for arg in (f"{tag}{number}", number))
+    for database in databases:
+        in_database(source.admin, database, [fill])
     prepare(source, target)
     cluster.move_slots(1, source, target, "keys")
-    assert (source.admin.call("DBSIZE"), target.admin.call("DBSIZE")) == (0, KEYS)
+    assert (database_sizes(source.admin), database_sizes(target.admin)) == ({}, dict.fromkeys(databases, KEYS))
     return int(info(source.admin, "stats")["migrate_cached_sockets"])
 
 
 @pytest.mark.e2e
 def test_several_migrate_commands_run_at_once(cluster):
-    assert move_a_large_slot(cluster, lambda *_: None) > 1
+    assert move_a_large_slot(cluster, lambda *_: None, databases=(1, 3)) > 1
 
 
 @pytest.mark.e2e
