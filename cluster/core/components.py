@@ -44,6 +44,7 @@ from starling.cluster.core.identity.old_copy import OldCopy
 from starling.cluster.core.identity.witness import Witness
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.capabilities import CapabilityExchange
+from starling.cluster.core.membership.database_switch import DatabaseSwitch
 from starling.cluster.core.membership.members import Membership, MembershipListener
 from starling.cluster.core.membership.probe import ProbeListener, Prober
 from starling.cluster.core.membership.suspicion import Suspicion
@@ -117,6 +118,7 @@ class Components:
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
         self.capabilities = CapabilityExchange(env, outbox, members)
+        self.database_switch = DatabaseSwitch(env, outbox, members, slot_map)
 
         self.roles = Roles(
             env, outbox, members, slot_map, epochs, votes, local_copy, self.announcer, self._abandon_failover
@@ -317,6 +319,7 @@ class Components:
     def update(self) -> None:
         """Lets the components react to the input that has just been handled."""
         self.auto_switch.update()
+        self.database_switch.update()
         self.autopilot.update()
         self.slot_failover.update()
         self.grants.settle_collision()
@@ -330,6 +333,7 @@ class Components:
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
         self.auto_switch.set(is_allowed=loaded.allows_auto_acks)
+        self.database_switch.set(is_allowed=loaded.allows_databases)
         self._state.identity.restore()
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
@@ -388,6 +392,7 @@ class Components:
             self._state.local_copy.keep_in_sync(())
         self.agreement.reset()
         self.auto_switch.set(is_allowed=False)
+        self.database_switch.set(is_allowed=False)
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()

@@ -38,7 +38,7 @@ from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.state import State
 from starling.protocol.data_state import DataStatus
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, ONE_DATABASE
 from starling.protocol.position import DataReport
 
 __all__ = ["Core", "Settings"]
@@ -79,7 +79,7 @@ class Core:
             hostname=settings.announce_hostname, client_endpoint=settings.client_endpoint,
             standalone_ports=settings.standalone_ports, no_failover=settings.replica_no_failover,
             priority=settings.replica_priority, suspected=False, failed=False, no_address=False,
-            reachable=True, capabilities=ALL_CAPABILITIES,
+            reachable=True, capabilities=ALL_CAPABILITIES | ONE_DATABASE * (settings.databases == 1),
         )  # fmt: skip
         self._open(State(Environment(settings, rng, now_ms), me, SharedView(), data or DataStatus()))
         self.outbox.emit(ClusterEvent("debug", f"Node {me.node_id} has started", "started", me.node_id))
@@ -341,6 +341,11 @@ class Core:
     def auto_acks_wait_for(self) -> list[Peer]:
         """The members for whose upgrade `cluster-write-acks auto` acts as 0."""
         return self._components.auto_switch.waits_for()
+
+    @property
+    def databases_wait_for(self) -> list[Peer]:
+        """The members because of which clients may use only database 0."""
+        return self._components.database_switch.waits_for()
 
     @property
     def reelected_epoch(self) -> int:

@@ -24,6 +24,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
   this node's id, and can hold every type of value.
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `autoAcks`: every member has had `cluster-write-acks auto` (failover/write_acks/auto_switch.py).
+- `databases`: every member has had several databases (membership/database_switch.py).
 - `busKeys`: the bus is closed, and these are the members' public keys (state/member_keys.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
@@ -189,6 +190,8 @@ def saved_text(state: State) -> str:
         lines[-1] += " handOverEpoch 1"
     if state.env.settings.allows_auto_acks:
         lines[-1] += " autoAcks 1"
+    if state.env.settings.allows_databases:
+        lines[-1] += " databases 1"
     if state.member_keys.is_closed and state.members.others:
         lines[-1] += f" busKeys {state.member_keys.to_text()}"
     if state.votes.records:
@@ -250,6 +253,7 @@ class SavedView:
     incarnation: int = 0
     has_hand_over_epoch: bool = False
     allows_auto_acks: bool = False
+    allows_databases: bool = False
     bus_keys: dict[str, bytes] | None = None
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
@@ -373,6 +377,7 @@ class _Parser:
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs
         view.allows_auto_acks = "autoAcks" in pairs
+        view.allows_databases = "databases" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:

@@ -91,6 +91,8 @@ class Settings:
     - `write_acks`: the value of cluster-write-acks that is in effect. For `auto`, that is 0 until the whole
       cluster allows it (failover/write_acks/auto_switch.py), and then AUTO.
     - `prepares_auto_acks`: `auto` waits only for the first list of voters.
+    - `databases`: cluster-databases, or 0 in an unsharded cluster.
+    - `allows_databases`: every member has had several databases (membership/database_switch.py).
     """
 
     node_timeout_ms: int = 15000
@@ -128,6 +130,8 @@ class Settings:
     cluster_name: str = ""
     may_found: bool = True
     unsharded: bool = False
+    databases: int = 0
+    allows_databases: bool = False
     shards: int = 0
     replicas: int = 1
     zone: str = ""

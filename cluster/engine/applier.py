@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from starling.cluster.engine.peer_commands import translate
 from starling.cluster.server.context import Context
+from starling.cluster.server.selection import missing_database
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.protocol.rdb.errors import quote_key
@@ -86,8 +87,7 @@ class Applier:
         if spec is not None and spec.name == "select":
             self._missing_database = None
         elif spec is not None and (spec.writes or spec.group == "scripting"):
-            reason = b"ERR Database %d does not exist here; raise the 'databases' directive" % self.database()
-            self._report_error(argv, ErrorReply(reason))
+            self._report_error(argv, missing_database(self._server, self.database()))
             return True
         return False
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER, CommandError
 from starling.cluster.store.keyspace import Keyspace
@@ -17,6 +18,9 @@ from starling.protocol.resp.types import ErrorReply
 NO_DATABASE: Final = ErrorReply(
     b"NODB This connection has no database, because its last SELECT was refused. Select one that is "
     b"available, such as 0"
+)
+ONLY_DATABASE_0: Final = (
+    "ERR Only database 0 is available until every member has been upgraded, and has cluster-databases above 1"
 )
 _BEYOND_32_BITS: Final = "ERR value is out of range, value must between -2147483648 and 2147483647"
 
@@ -44,25 +48,38 @@ def database(ctx: Context, index: int) -> Keyspace:
     return databases[index]
 
 
+def missing_database(server: Server, index: int) -> ErrorReply:
+    """Returns the error for a database that another node has used, and this one lacks."""
+    name = server.options.database_directive()
+    return ErrorReply(f"ERR Database {index} does not exist here; raise the '{name}' directive".encode())
+
+
 def use_other_database(ctx: Context, action: str) -> None:
     """Counts an action that needs a database other than 0. Raises CommandError if shards have no other."""
-    _refuse_if_sharded(ctx, action)
+    _check_available(ctx, action)
     if ctx.session.kind is not Kind.PRIMARY:
         ctx.server.statistics.other_database_requests += 1
 
 
-def _refuse_if_sharded(ctx: Context, action: str) -> None:
-    if ctx.server.is_sharded and len(ctx.server.databases) == 1:
-        remedy = ". Use database 0 with key prefixes, or an unsharded cluster"
-        is_routed = ctx.session.origin.is_standalone
-        raise CommandError(f"ERR {action} is not allowed in cluster mode{remedy if is_routed else ''}")
+def _check_available(ctx: Context, action: str) -> None:
+    server, origin = ctx.server, ctx.session.origin
+    if not server.is_sharded:
+        return
+    if len(server.databases) == 1:
+        remedy = ". Use database 0 with key prefixes, or raise cluster-databases"
+        raise CommandError(f"ERR {action} is not allowed in cluster mode{remedy * origin.is_standalone}")
+    assert server.core is not None
+    for peer in server.core.databases_wait_for if ctx.session.kind is not Kind.PRIMARY else ():
+        # An entry node that is joining lets requests wait for the members' answers instead.
+        if origin.router is None or peer.capabilities is not None:
+            raise CommandError(ONLY_DATABASE_0)
 
 
 def index_to_select(ctx: Context, text: bytes) -> int:
     """Checks the argument of SELECT, and changes nothing. Raises CommandError."""
     index = database_index(text)
     if index != 0:
-        _refuse_if_sharded(ctx, "SELECT")
+        _check_available(ctx, "SELECT")
     database(ctx, index)
     return index
 

@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 31. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 34. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -16,7 +16,13 @@ AUTO_ACKS_IN_EFFECT: Final = 1 << 29
 """The node knows that every member has had AUTO_ACKS."""
 CLOSED_BUS: Final = 1 << 30
 """The node can authenticate bus links with its own key."""
-ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS
+DATABASES: Final = 1 << 31
+"""The node has `cluster-databases`."""
+ONE_DATABASE: Final = 1 << 32
+"""The node is sharded, and its `cluster-databases` is 1."""
+DATABASES_IN_EFFECT: Final = 1 << 33
+"""The node knows that every member has had several databases."""
+ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS | DATABASES
 """What every node of this release advertises."""
 
 

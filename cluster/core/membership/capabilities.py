@@ -10,9 +10,10 @@ The previous answer stays in force until the new one arrives. A cluster at rest 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), any
 standalone ports, and the relay key.
 
-A member whose answer shows a release before 1.4 is *refused*. Only the query and its answer then pass, in
-either direction, so both sides see a partition, for which their failover rules are made. Nothing of this is
-saved, because the whole cluster may be stopped and upgraded.
+A member whose answer shows a release before 1.4 is *refused*, and so is one of 1.4 once the cluster has
+several databases (database_switch.py). Only the query and its answer then pass, in either direction, so both
+sides see a partition, for which their failover rules are made. Nothing of this is saved, because the whole
+cluster may be stopped and upgraded.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint, StandalonePorts
 from starling.cluster.core.state import parts
-from starling.cluster.spec.version import UNSUPPORTED_RELEASE
-from starling.protocol.gossip.capabilities import is_too_old
+from starling.cluster.spec.version import LACKS_DATABASES, UNSUPPORTED_RELEASE
+from starling.protocol.gossip.capabilities import DATABASES, is_too_old
 from starling.protocol.gossip.messages import RumorAcks, Rumors
 
 BATCH = 32
@@ -122,9 +123,8 @@ class CapabilityExchange:
     def _warn(self, peer: Peer) -> None:
         if self._env.now_ms >= self._next_log_ms:
             self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
-            self._outbox.trace(
-                "warning", f"Refusing the node at {peer.client_address}: {UNSUPPORTED_RELEASE}"
-            )
+            reason = UNSUPPORTED_RELEASE if is_too_old(peer.capabilities or 0) else LACKS_DATABASES
+            self._outbox.trace("warning", f"Refusing the node at {peer.client_address}: {reason}")
 
     def forget(self, node_id: str) -> None:
         self._queries.pop(node_id, None)
@@ -159,12 +159,13 @@ class CapabilityExchange:
         if 0 < message.valid_until < source.incarnation:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
-        if source.is_refused != is_too_old(message.capabilities):
+        source.capabilities = message.capabilities
+        lacks_databases = self._env.settings.allows_databases and not source.supports(DATABASES)
+        if source.is_refused != (is_too_old(message.capabilities) or lacks_databases):
             source.is_refused = not source.is_refused
             self._outbox.save()  # What nodes.conf tells release 1.4 about the members depends on it.
         if source.is_refused:
             self._warn(source)
-        source.capabilities = message.capabilities
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(
             message.standalone_port,

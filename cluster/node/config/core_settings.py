@@ -54,6 +54,7 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.cluster_name = options.cluster_name
     settings.may_found = options.cluster_found
     settings.unsharded = options.cluster_unsharded
+    settings.databases = 0 if options.cluster_unsharded else options.cluster_databases
     settings.shards = 1 if options.cluster_unsharded else options.cluster_shards
     settings.replicas = options.cluster_replicas
     # The bus carries only ASCII text, in which two other zone names could become the same.

@@ -150,8 +150,7 @@ class AofReplay:
         count = len(self._server.databases)
         for index in filter(None, map(parse_integer, indexes)):
             if index >= count:
-                has = "a sharded cluster has only database 0"
                 raise LoadError(
                     f"The append only file {self._name} uses database {index}, but "
-                    + (has if self._server.is_sharded else f"'databases' is {count}")
+                    f"'{self._server.options.database_directive()}' is {count}"
                 )

@@ -12,7 +12,7 @@ from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
-from starling.cluster.spec.version import UNSUPPORTED_RELEASE
+from starling.cluster.spec.version import LACKS_DATABASES, UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.position import Content, DataReport, Position
@@ -25,12 +25,15 @@ def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> b
 
     It would drop its own data before it noticed. Redis, Valkey and tools report no features, and are synced.
     """
+    core = host.server.core
     is_starling = replica.node_id or replica.rdb_version == versions.STARLING
-    if not (is_starling and is_server(replica) and DATA_FEATURES & ~replica.features):
+    is_too_old = is_starling and is_server(replica) and DATA_FEATURES & ~replica.features
+    peer = core.members.get(replica.node_id) if core is not None and core.settings.allows_databases else None
+    if not (is_too_old or (peer is not None and peer.is_refused)):
         return b""
-    if not wrong_primary(host.server.core, replica):
+    if not wrong_primary(core, replica):
         older_data(host, replica, psync_id)  # A restarted primary must still learn who has the newest data.
-    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE}"
+    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE if is_too_old else LACKS_DATABASES}"
     host.clients.log_throttled("warning", reason)
     return b"NOMASTERLINK " + reason.encode()
 
