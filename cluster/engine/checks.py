@@ -12,6 +12,7 @@ from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot, is_custom
+from starling.cluster.engine.open_slots import count_keys
 from starling.cluster.engine.unknown import unknown_subcommand
 from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
@@ -71,6 +72,9 @@ class Request:
         self.queued = queued
         self.flags = _flags(server, entry, argv)
         self.queued_flags = [_flags(server, entry, argv) for entry, argv in queued]
+
+    def commands(self) -> list[tuple[CommandEntry, list[bytes]]]:
+        return [(self.entry, self.argv), *self.queued]
 
     def any(self, flag: str) -> bool:
         """Returns whether the request's command, or any command queued for its EXEC, has a command flag such
@@ -174,7 +178,7 @@ def check_acl(server: Server, request: Request) -> Reply:
     return denied(server, request.session, request.entry.spec, request.argv)
 
 
-def check_database(server: Server, request: Request) -> Reply:
+def check_database(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     """Keeps a client from using another database than it has asked for. So a SELECT that would fail is not
     queued, because EXEC would go on after it.
     """
@@ -184,11 +188,9 @@ def check_database(server: Server, request: Request) -> Reply:
             index_to_select(session.context, request.argv[1])
         except CommandError as error:
             return error.reply
-    if session.origin.has_database or "pubsub" in entry.flags:
+        session.queue_selects = True
+    if session.origin.has_database or session.queue_selects or "pubsub" in entry.flags:
         return PASS
-    for argv in session.queue or ():
-        if (spec := server.runner.lookup(argv)) is not None and spec.name.lower() == "select":
-            return PASS
     uses_data = entry.is_keyed or entry.runs_scripts or not entry.flags.isdisjoint(("readonly", "write"))
     return NO_DATABASE if uses_data or entry.spec.group == "search" or is_custom(entry.spec) else PASS
 
@@ -208,21 +210,19 @@ def check_slot(server: Server, request: Request) -> Reply:
         slot = 0
     if slot == SEVERAL_SLOTS:
         return ErrorReply(b"CROSSSLOT Keys in request don't hash to the same slot")
-    missing = 0
+    count, missing = len(keys), 0
     # Shard channels are not migrated one by one; they move with their slot. MIGRATE is always allowed.
     on_channels, migrates = request.any("pubsub"), request.entry.name == "migrate"
     is_open = slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks
     if is_open and not (on_channels or migrates):
-        # Remove duplicates, so that a repeated key does not make this a multi-key request.
-        keys = list(dict.fromkeys(keys))
-        missing = count_missing(server, request.session, slot, keys)
+        count, missing = count_keys(server, request.session, slot, request.commands())
     session = request.session
     error = core.route(
         slot,
         writes=request.any("write"),
         readonly=session.readonly or on_channels,
         asking=session.asking or "asking" in request.entry.flags,
-        keys=len(keys),
+        keys=count,
         missing=missing,
         pubsub=on_channels,
         migrate=migrates,
@@ -238,15 +238,6 @@ def check_slot(server: Server, request: Request) -> Reply:
 
 def _spans_slots(request: Request) -> bool:
     return request.entry.spans_slots or bool([1 for entry, _ in request.queued if entry.spans_slots])
-
-
-def count_missing(server: Server, session: Session, slot: int, keys: list[bytes]) -> int:
-    """Returns how many of these keys of a migrating or importing slot may be on the other node."""
-    peek = server.databases[session.database].peek
-    # A key whose MIGRATE had an unknown outcome (see in_doubt.py) is served here even if it is missing,
-    # because the target's copy may be stale.
-    in_doubt = server.slot_state.in_doubt.by_slot.get(slot, ())
-    return len([1 for key in keys if peek(key) is None and key not in in_doubt])
 
 
 def _routing_error(request: Request, error: str) -> Reply:
@@ -273,8 +264,7 @@ def check_hand_over(server: Server, request: Request) -> Reply:
         or request.session.kind not in (Kind.NORMAL, Kind.PUBSUB)
     ):
         return PASS
-    commands = [(request.entry, request.argv), *request.queued]
-    keyless = [entry for entry, argv in commands if not keys_of(entry, argv, [])]
+    keyless = [entry for entry, argv in request.commands() if not keys_of(entry, argv, [])]
     if [1 for entry in keyless if entry.writes]:
         return _await_hand_over(server)
     if core.slot_map.held_slots and [1 for entry in keyless if entry.runs_scripts]:

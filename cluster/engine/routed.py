@@ -17,6 +17,7 @@ from starling.cluster.engine.checks import PASS, Check, Request
 from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.scripting.scripts import CachedScript, ScriptError
 from starling.cluster.server.index_definitions import OFFER, consider_offer
+from starling.cluster.server.selection import missing_database, set_has_database
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.session.waiters import Waiter
@@ -77,7 +78,8 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
     user = server.users.get(name)
     flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
     flags += b"D" * (user is not None and not user.enabled) + b"E" * session.no_evict
-    return [name, flags, b"%d" % session.protocol, session.name, session.lib_name, session.lib_version]
+    names = session.name, session.lib_name, session.lib_version
+    return [name, flags, b"%d" % session.protocol, *names, b"%d" % session.database]
 
 
 def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
@@ -124,6 +126,7 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
     session.protocol, session.no_touch, session.no_evict = int(protocol), b"T" in flags, b"E" in flags
     session.logged_in = session.authenticated = True
     stream.slots, user, is_login = 0, server.users.get(name), name != stream.user
+    database = int(fields[7]) if len(fields) > 7 else 0  # An entry node of release 1.4 sends none.
     if user is None or (is_login and user.needs_password and b"P" not in flags):
         stream.halt = (
             b"NOPERM This user is missing or needs a password on the key's node. Define it on all nodes, as "
@@ -133,7 +136,11 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
         stream.halt = b"NOPERM This user is disabled on the key's node"
     elif not stream.user and server.is_protected() and not stream.is_local:
         stream.halt = _PROTECTED
+    elif database >= len(server.databases):
+        stream.halt = missing_database(server, database)
     else:
+        session.context.select(database)
+        set_has_database(session, has_database=True)
         stream.halt, stream.user = b"", name
         server.authenticate(session, user)
 

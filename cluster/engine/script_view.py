@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from starling.cluster.engine import checks
 from starling.cluster.engine.checks import Request
+from starling.cluster.engine.open_slots import count_keys
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import ErrorReply
 
@@ -41,7 +42,5 @@ class ScriptView:
         """Returns whether a command may run in a slot that was being migrated key by key."""
         if slot not in self._migrating and slot not in self._importing:
             return False
-        keys = list(dict.fromkeys(request.entry.spec.keys(request.argv)))
-        if len(keys) == 1 and slot in self._importing:
-            return True
-        return not checks.count_missing(self._server, request.session, slot, keys)
+        count, missing = count_keys(self._server, request.session, slot, request.commands())
+        return not missing or (count == 1 and slot in self._importing)

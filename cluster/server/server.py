@@ -156,8 +156,7 @@ class Faults:
 class Server:
     """The state shared by all command handlers of one node.
 
-    - `is_sharded` is true in a cluster that is not unsharded. A request is then limited to one slot, and
-      database 0 is the only one.
+    - `is_sharded` is true in a cluster that is not unsharded. A request is then limited to one slot.
     - `dirty` counts changes since the last snapshot.
     - `in_transfer` holds the keys of a running MIGRATE. Requests that access one are postponed.
     - `exports_slots` is true while a slot migration streams writes to another node.
@@ -348,7 +347,7 @@ class Server:
         self.watches = Watches()
         self.waiters = Waiters()
         self.pubsub = PubSub()
-        self.events = KeyspaceEvents(self.pubsub)
+        self.events = KeyspaceEvents(self.pubsub, len(self.databases))
         self.monitors = Monitors()
         self.users = Users(all_channels=self.options.acl_pubsub_default == "allchannels")
         self.users.require_password(self.options.requirepass)

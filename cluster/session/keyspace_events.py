@@ -6,6 +6,7 @@ Source: https://redis.io/docs/latest/develop/use/keyspace-notifications/
 from __future__ import annotations
 
 from functools import lru_cache
+from itertools import product
 from typing import Final
 
 from starling.cluster.session.pubsub import PubSub
@@ -45,7 +46,8 @@ def event_classes() -> dict[bytes, str]:
 class KeyspaceEvents:
     """Publishes keyspace notifications. `wanted` has the enabled letters of `notify-keyspace-events`."""
 
-    def __init__(self, pubsub: PubSub) -> None:
+    def __init__(self, pubsub: PubSub, database_count: int) -> None:
+        self._database_count = database_count
         self.wanted = ""
         self._pubsub = pubsub
 
@@ -61,12 +63,12 @@ class KeyspaceEvents:
                 session.close()
 
     def can_match(self, pattern: bytes) -> bool:
-        """Whether a subscriber of this pattern could get an enabled notification of database 0."""
+        """Whether a subscriber of this pattern could get an enabled notification."""
         if not (self.wanted and can_match_prefix(pattern, b"__key")):
             return False
-        for event, letter in event_classes().items():
+        for (event, letter), database in product(event_classes().items(), range(self._database_count)):
             if letter in self.wanted:
-                keyspace_prefix, keyevent_channel = _channels(0, event)
+                keyspace_prefix, keyevent_channel = _channels(database, event)
                 if "K" in self.wanted and can_match_prefix(pattern, keyspace_prefix):
                     return True
                 if "E" in self.wanted and matcher(pattern)(keyevent_channel):

@@ -14,6 +14,7 @@ cdef class Session:
     cdef public object id, address, local_address, origin, plain_origin, stream, deliver, close, created_ms
     cdef public object name, lib_name, lib_version, user, restricted_user, kind, tracking, waiting, last_command
     cdef public bint logged_in, authenticated, asking, readonly, queue_failed, watch_broken, replies_on
+    cdef public bint queue_selects
     cdef public bint skips_next, skips, skips_late, no_evict, no_touch, monitors, has_deferred_pushes
     cdef public bint close_after_reply, follows_redirects
     cdef public int protocol, database, slot

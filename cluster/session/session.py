@@ -107,6 +107,7 @@ class Session:
     - `deliver(value)` sends a push message. `finish()` sends the delayed reply to a blocked or postponed
       request.
     - `context` is the Context passed to this client's command handlers. It is set by Sessions.open().
+    - `queue_selects` is true once the transaction has queued a SELECT.
     - `watched` maps (database, key) to whether the key existed at the time of WATCH.
     - `skips`, `skips_next` and `skips_late` implement CLIENT REPLY. They suppress the reply to the current
       request, to the next one, and to one whose reply is delayed.
@@ -152,6 +153,7 @@ class Session:
         "protocol",
         "queue",
         "queue_failed",
+        "queue_selects",
         "queued_bytes",
         "readonly",
         "rejection",
@@ -205,7 +207,7 @@ class Session:
         self.asking = False
         self.readonly = False
         self.queue: list[list[bytes]] | None = None
-        self.queue_failed = False
+        self.queue_failed = self.queue_selects = False
         self.watched: dict[tuple[int, bytes], bool] = {}
         self.watch_broken = False
         self.replies_on = True
@@ -282,4 +284,4 @@ class Session:
         """Leaves MULTI and discards the queued commands. Watched keys stay watched."""
         self.queue = None
         self.queued_bytes = 0
-        self.queue_failed = False
+        self.queue_failed = self.queue_selects = False

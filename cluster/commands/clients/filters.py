@@ -159,7 +159,7 @@ def _matches(ctx: Context, option: bytes, value: bytes) -> Predicate:
             raise CommandError(b"ERR No such user '%b'" % value)
         return lambda session: session.user.encode(errors="surrogateescape") == value
     if name == b"DB":
-        label, last = option.decode(), ctx.server.options.databases - 1
+        label, last = option.decode(), max(ctx.server.options.databases, len(ctx.server.databases)) - 1
         index = integer(value, f"ERR {label} is not an integer or out of range")
         integer_between(value, 0, last, f"ERR {label} number should be between 0 and {last}")
         return lambda session: session.database == index

@@ -124,17 +124,19 @@ def cluster_flushslots(ctx: Context) -> Reply:
 @command("CLUSTER FLUSHSLOT", "slot:integer flush-type=[ASYNC | SYNC]", group="cluster", since="9.0.0",
          flags="WRITE ADMIN", acl="KEYSPACE", complexity="O(N) for N keys in the slot")  # fmt: skip
 def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
-    """Deletes all keys that this node has in a slot."""
+    """Deletes all keys that this node has in a slot, in all databases."""
     core_of(ctx)
     slot = slot_number(slot_text)
     check_flush_mode(mode, SYNTAX)
-    keys = ctx.db.slot_keys(slot, _visible_count(ctx, slot))
-    deleted = [key for key in keys if ctx.db.delete(key)]
-    for key in deleted:
-        ctx.changed(key, b"del")
-    ctx.count_deletions(len(deleted))
-    batches = range(0, len(deleted), DELETED_PER_COMMAND)
-    ctx.propagate_instead([[b"DEL", *deleted[at : at + DELETED_PER_COMMAND]] for at in batches])
+    for database in ctx.server.databases:
+        keys = [] if slot in database.hidden_slots else database.slot_keys(slot, database.slot_count(slot))
+        deleted = [key for key in keys if database.delete(key)]
+        for key in deleted:
+            ctx.changed(key, b"del", 1, database)
+        ctx.count_deletions(len(deleted))
+        for at in range(0, len(deleted), DELETED_PER_COMMAND):
+            ctx.server.runner.propagate(database.index, [b"DEL", *deleted[at : at + DELETED_PER_COMMAND]])
+    ctx.propagate_instead([])
     return OK
 
 

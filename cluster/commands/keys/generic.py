@@ -244,7 +244,7 @@ def _copy_options(ctx: Context, args: tuple[bytes, ...]) -> tuple[Keyspace, bool
             replace = True
         elif index is not None:
             number = database_index(index)
-            if 0 < number < ctx.server.options.databases:
+            if 0 < number < max(ctx.server.options.databases, len(ctx.server.databases)):
                 use_other_database(ctx, "Copying to another database")
             target = database(ctx, number)
         else:

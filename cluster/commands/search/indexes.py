@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
 
 Handler = Callable[..., Reply]
+_OTHER_DATABASE = "Cannot delete the documents of an index on db != 0"
 
 
 def _changing(
@@ -39,9 +40,10 @@ def _changing(
         def on_any_node(ctx: Context, *args: bytes) -> Reply:
             if not ctx.server.is_sharded:
                 return handler(ctx, *args)
-            return change_everywhere(
-                ctx, partial(handler, ctx, *args), deletes=bool(deletes and deletes(ctx))
-            )
+            deletes_documents = bool(deletes and deletes(ctx))
+            if deletes_documents and ctx.db.index:
+                raise CommandError(_OTHER_DATABASE)
+            return change_everywhere(ctx, partial(handler, ctx, *args), deletes=deletes_documents)
 
         search_command(*declaration, **details)(on_any_node)
         return handler
@@ -179,7 +181,7 @@ def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
         ctx.propagate_instead(drop_definition())
         return OK
     if ctx.db.index:
-        raise CommandError("Cannot delete the documents of an index on db != 0")
+        raise CommandError(_OTHER_DATABASE)
     # The definition goes last, so that the command can be repeated after a crash or a failover.
     return delete_documents(ctx, index, drop_definition)
 

@@ -70,6 +70,8 @@ class Dispatcher:
         self._transactions.release_watches()
         if self._blocks:
             self._blocks, self._session.waiting = False, FOR_SHARD
+        if self._session.last_command == "select":
+            self._pipeline.database_changed()
         if self._session.last_command.startswith(_CHANGE_SESSION) and self._session.authenticated:
             for stream in self._pipeline.streams.values():
                 stream.resume(session_fields(self._tunnels.server, self._session))

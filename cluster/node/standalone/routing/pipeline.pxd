@@ -12,6 +12,7 @@ cdef class Pipeline:
     cdef object _tunnels, _session, _link, _stall_check, _owners
     cdef list _owner_ids, _pending, _unflushed
     cdef long long _request_bytes, _paused_count
+    cdef bint _is_database_unchecked
     cdef public dict streams
     cdef public set lost_counts
     cdef public tuple overdue

@@ -19,6 +19,7 @@ from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
+from starling.cluster.server.selection import ONLY_DATABASE_0
 from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import UNCERTAIN
 from starling.protocol.resp.primitives import add_bytes, command_bytes
@@ -62,6 +63,7 @@ class Pipeline:
         self._pending: list[Request] = []
         self._unflushed: list[NodeStream] = []
         self._request_bytes = self._paused_count = 0
+        self._is_database_unchecked = False
         self.streams: dict[str, NodeStream] = {}
         self.replies = Replies(on_change)
         self.count = self.due_ms = 0
@@ -130,6 +132,9 @@ class Pipeline:
 
     def _send(self, request: Request, owner_ids: list[str] | None) -> None:
         """Without `owner_ids`, it uses the latest slot map."""
+        if self._is_database_unchecked and self._awaits_databases():
+            self.replies.give_back(request, ONLY_DATABASE_0.encode())
+            return
         if request.options is not None and request.options.node_id:
             node_id = request.options.node_id
         elif request.node_id:
@@ -150,6 +155,20 @@ class Pipeline:
         if stream.needs_resume:
             stream.resume(session_fields(self._tunnels.server, self._session))
         stream.add(request)
+
+    def database_changed(self) -> None:
+        """Makes each stream select the client's database before its next request."""
+        self._is_database_unchecked = self._session.database != 0
+        for stream in self.streams.values():
+            stream.needs_resume = True
+
+    def _awaits_databases(self) -> bool:
+        """The client may have selected its database before this node knew the members. An owner of release
+        1.4 would run its requests in database 0.
+        """
+        core = self._tunnels.core
+        self._is_database_unchecked = not core.settings.allows_databases
+        return self._session.database != 0 and bool(core.databases_wait_for)
 
     def _open(self, node_id: str, request: Request) -> NodeStream | None:
         self.forget_closed_streams()

@@ -25,10 +25,10 @@ from starling.cluster.node.standalone.routing.request import (
 from starling.cluster.node.standalone.routing.scripts import BY_SHA, Sources, attach_script, fetch
 from starling.cluster.node.standalone.routing.splitting import merge, split
 from starling.cluster.node.standalone.routing.survey import Survey
-from starling.cluster.server.selection import set_has_database
+from starling.cluster.server.selection import database_index, set_has_database
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.protocol.resp.reply_scanner import split_array
-from starling.protocol.resp.types import NULL_ARRAY
+from starling.protocol.resp.types import NULL_ARRAY, OK
 
 Queue = list[tuple[CommandEntry, list[bytes]]]
 
@@ -80,8 +80,11 @@ class Transactions:
         reply = yield from self._execute(argv, queue, sources)
         self.release_watches()
         has_run = not is_error(reply) and reply != to_pieces(NULL_ARRAY, self._session.protocol)
-        if has_run and any(entry.name == "select" for entry, _ in queue):
-            set_has_database(self._session, has_database=True)  # SELECT itself ran on another node.
+        if selects := [command for entry, command in queue if entry.name == "select"]:
+            if has_run:  # SELECT itself ran on another node.
+                self._session.context.select(database_index(selects[-1][1]))
+                set_has_database(self._session, has_database=True)
+            self._pipeline.database_changed()
         return reply
 
     def _execute(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
@@ -118,27 +121,42 @@ class Transactions:
     def _execute_by_slot(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
         """Runs one transaction per slot. If one fails as a whole, each of its commands gets that error."""
         queues: dict[int, Queue] = {}
-        parts_of = []
+        parts_of: list[dict[int, list[bytes]]] = []
+        # Each part selects its databases itself, since an earlier one on the same stream may have left another.
+        initial = b"%d" % self._session.database
+        select = next(((entry, [each[0], initial]) for entry, each in queue if entry.name == "select"), None)
+        selected: dict[int, list[bytes]] = {}
         for entry, command in queue:
+            if entry.name == "select":
+                select = entry, command
+                parts_of.append({})
+                continue
             slot = entry.slot(command)
             parts = (
                 split(command, entry.key_step, entry.last_key) if slot == SEVERAL_SLOTS else {slot: command}
             )
             parts_of.append(parts)
             for slot, part in parts.items():
+                if select is not None and selected.get(slot) != select[1]:
+                    selected[slot] = select[1]
+                    queues.setdefault(slot, []).append(select)
                 queues.setdefault(slot, []).append((entry, part))
         requests = {slot: self._request(argv, slot, each, sources) for slot, each in queues.items()}
         yield [request for slot, request in requests.items() if slot != NO_KEYS]
         if NO_KEYS in requests:  # PUBLISH must not overtake the writes that it announces.
             yield [requests[NO_KEYS]]
-        replies = {slot: _elements(request.reply, len(queues[slot])) for slot, request in requests.items()}
+        replies = {slot: _elements(request.reply, queues[slot]) for slot, request in requests.items()}
         return to_array(
             [
                 merge(entry, command, list(parts.values()), [next(replies[slot]) for slot in parts])
+                if parts
+                else to_pieces(OK)
                 for (entry, command), parts in zip(queue, parts_of, strict=True)
             ]
         )
 
 
-def _elements(reply: Pieces, count: int) -> Iterator[Pieces]:
-    return iter([reply] * count if is_error(reply) else split_array(reply))
+def _elements(reply: Pieces, queue: Queue) -> Iterator[Pieces]:
+    """Yields the replies to the commands other than SELECT."""
+    elements = [reply] * len(queue) if is_error(reply) else split_array(reply)
+    return (each for each, (entry, _) in zip(elements, queue, strict=True) if entry.name != "select")

@@ -233,14 +233,13 @@ def test_a_scan_cursor_survives_parsing_as_a_javascript_number():
     assert found == keys
 
 
-@pytest.mark.parametrize("lines", [["SELECT 1"], ["MULTI", "SELECT 1", "DEL job", "EXEC"]])
+@pytest.mark.parametrize("lines", [["SELECT 16"], ["MULTI", "SELECT 16", "DEL job", "EXEC"]])
 def test_nothing_runs_in_database_0_after_a_refused_select(client, lines):
     replies = ask(client, "SET job 1", *lines, "FLUSHDB", "SET job 2", "SELECT 0", "GET job")
     assert [each[:5] for each in replies[-4:]] == [b"NODB ", b"NODB ", b"OK", b"1"]
-    assert b"Use database 0" in client.call("SELECT", 1)
 
 
 def test_a_transaction_that_selects_database_0_restores_it_only_if_it_runs(client):
-    assert ask(client, "SELECT 1", "MULTI", "SELECT 0", "DISCARD", "GET job")[-1].startswith(b"NODB ")
+    assert ask(client, "SELECT 16", "MULTI", "SELECT 0", "DISCARD", "GET job")[-1].startswith(b"NODB ")
     replies = ask(client, "MULTI", "SELECT 0", "SET job 1", "EXEC", "GET job")
     assert replies[-2:] == [[b"OK", b"OK"], b"1"]
