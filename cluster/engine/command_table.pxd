@@ -17,6 +17,7 @@ cdef class CommandEntry:
     cdef public int count_index, counted_offset, counted_step
     cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, allowed_in_scripts, runs_scripts, implies_asking, only_reads
     cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots, spans_slots, is_search
+    cdef public bint may_be_refused, may_be_refused_in_multi
 
     cpdef bint can_run(self, Py_ssize_t argc) except -1
     cpdef bint is_fanned_out(self, object session) except -1

@@ -9,6 +9,7 @@ from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
+from starling.cluster.spec.shard_limits import IN_TRANSACTIONS, LOGGED
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.fast_reader import intern_name
 
@@ -92,6 +93,8 @@ class CommandEntry:
         "key_finder",
         "key_step",
         "last_key",
+        "may_be_refused",
+        "may_be_refused_in_multi",
         "may_cross_slots",
         "may_replicate",
         "name",
@@ -124,6 +127,11 @@ class CommandEntry:
         self.is_keyed = bool(spec.key_specs) or spec.key_finder is not None
         self.may_cross_slots = self.is_keyed and not 0 < self.first_key == self.last_key
         self.is_search = spec.group == "search"
+        self.may_be_refused = spec.name in LOGGED or (not self.is_keyed and is_custom(spec))
+        """Whether SHARDLOG must examine the command even if it has no keys in several slots."""
+        self.may_be_refused_in_multi = self.may_be_refused or not (
+            (self.is_keyed and spec.name != "sunsubscribe") or spec.name in IN_TRANSACTIONS
+        )
         self.spans_slots = spec.spans_slots
         self.writes = spec.writes
         self.may_replicate = spec.writes or "may_replicate" in self.flags

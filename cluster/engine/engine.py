@@ -106,7 +106,7 @@ class Engine:
         self.close_client, self.unblock = executor.close_client, self._unblocker.unblock
         self.run_script, self.when_idle = self.script_calls.run, self.script_calls.when_idle
         self.is_mid_request, self.after_request = executor.is_mid_request, executor.after_request
-        self.tick = self._cron.tick
+        self.tick, self.log_transaction = self._cron.tick, executor.log_transaction
 
         server.runner = self
         server.perform_evictions, server.make_room = self._eviction.run, self._eviction.make_room

@@ -12,6 +12,7 @@ from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
+from starling.cluster.engine.shard_rules import log_command, log_slots, log_transaction
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.engine.unsafe_writes import UnsafeWrites
@@ -135,12 +136,15 @@ class Executor:
             self._slot_stats.add(session.slot, spent_ns, command_bytes(argv), 0)
         is_atomic = entry.is_atomic
         if session.slot == _SEVERAL_SLOTS:
-            if is_split_read(session, entry):
+            if self._server.is_sharded and is_split_read(session, entry):
                 is_atomic = False  # A transaction must not mix the slots of the keys that have expired.
                 if self._slot_stats.is_enabled:
                     count_by_slot(self._slot_stats, argv, reply, spent_ns)
             else:
-                self._server.statistics.cross_slot_requests += 1
+                self._server.shard_log.cross_slot_requests += 1
+                log_slots(self._server, session, entry, argv)
+        if entry.may_be_refused:
+            log_command(self._server, session, entry, argv)
         if self._propagation.pending:
             self._flush(session, is_atomic)
         while self._deferred and not self._server.scripting.is_suspended:
@@ -165,10 +169,15 @@ class Executor:
         denied, user = None, session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             denied = denied_in_exec(self._server, session, entry.spec, argv)
+        if entry.may_be_refused_in_multi and session.queue is not None:
+            log_command(self._server, session, entry, argv)
         self.unsafe.note_call(session, entry, argv)
         reply = self.call(session, entry, argv) if denied is None else denied
         session.last_command = outer_command
         return reply
+
+    def log_transaction(self, session: Session) -> None:
+        log_transaction(self._server, self.table, session)
 
     def call_from_script(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a command for redis.call() on `session`, the fake client that scripts use, and returns its

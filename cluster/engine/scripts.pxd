@@ -10,6 +10,7 @@ from starling.cluster.scripting.time_slices cimport TimeSlicer
 from starling.cluster.server.context cimport Context
 from starling.cluster.server.server cimport Server
 from starling.cluster.server.scripting cimport RunningScript, Scripting
+from starling.cluster.server.shard_log cimport ShardLog
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.session cimport Session
 from starling.protocol.keyslot cimport key_slot
@@ -41,6 +42,7 @@ cdef class ScriptCalls:
     cdef Context _context
     cdef long long _began_ns, _load_began_ns
     cdef int _calls_left
+    cdef bint _has_left_slot
     cdef Scripting _scripting
     cdef Session _session, _sliced_session
     cdef dict __dict__
@@ -60,3 +62,5 @@ cdef class ScriptCalls:
     cdef object _check_command(self, CommandEntry entry, list argv)
     @cython.locals(slot=int, server=Server, client=Session)
     cdef object _check_slot(self, CommandEntry entry, list argv, RunningScript running)
+    @cython.locals(script=CommandEntry, declared=int, log=ShardLog)
+    cdef _log_undeclared(self, CommandEntry entry, list argv, int slot, RunningScript running)

@@ -31,6 +31,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN
 from starling.cluster.spec.errors import ABORTED, UNCERTAIN, CommandError
+from starling.cluster.spec.shard_limits import KEYLESS_IN_SCRIPT, NO_CLUSTER, UNDECLARED_KEY
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -116,6 +117,8 @@ class ScriptCalls:
         self._load_began_ns = 0
         self._began_ns = server.clock.stopwatch_ns()
         self._calls_left = CALLS_PER_YIELD_CHECK
+        self._has_left_slot = False
+        """Whether the running script has used another slot than it declared. SHARDLOG counts that once."""
         self._scripting = server.scripting = Scripting(self, server.options)
         # As in Redis, scripts use a separate fake client, so their SELECT does not affect the caller.
         self._session = Session(0, SCRIPT_ADDRESS, "", lambda _: None, lambda: None, 0)
@@ -290,6 +293,7 @@ class ScriptCalls:
         running.is_read_only = reads_only or _declares(flags, "no-writes")
         running.is_oom = server.is_oom and not _declares(flags, "allow-oom")
         running.may_cross_slots = not server.is_sharded or flags is None or "allow-cross-slot-keys" in flags
+        self._has_left_slot = False
         self._inherit_client(ctx)
         self._scripting.running = running
         return running
@@ -323,6 +327,7 @@ class ScriptCalls:
             if server.is_sharded:
                 raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
             session.slot = _SEVERAL_SLOTS
+            server.shard_log.add(NO_CLUSTER, session.last_command, session, [])
         is_stale = self._replication.is_stale if self._view is None else self._view.is_stale
         if is_stale and not server.options.replica_serve_stale_data and not _declares(flags, "allow-stale"):
             raise CommandError(STALE)
@@ -441,13 +446,17 @@ class ScriptCalls:
         """
         server, client = self._server, self._context.client
         if not entry.is_keyed:
+            if (entry.is_search or entry.name in SEES_ONE_SHARD) and not server.is_sharded:
+                server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
             return SCRIPT_LEFT_SLOT if entry.name in SEES_ONE_SHARD and client.origin.stream else None
-        if server.core is None and client.slot == _SEVERAL_SLOTS:
+        if server.core is None and client.slot == _SEVERAL_SLOTS and self._has_left_slot:
             return None
         slot = entry.slot(argv)
         if slot == _NO_KEYS:
             return None
         if not server.is_sharded:
+            if (slot != client.slot or slot < 0) and not self._has_left_slot:
+                self._log_undeclared(entry, argv, slot, running)
             client.slot = merge_slots(client.slot, slot)  # for the count of cross-slot requests
             if server.core is None:
                 return None
@@ -467,6 +476,19 @@ class ScriptCalls:
             return b"ERR Script attempted to access keys that do not hash to the same slot"
         running.slot = slot
         return None
+
+    def _log_undeclared(
+        self, entry: CommandEntry, argv: list[bytes], slot: int, running: RunningScript
+    ) -> None:
+        """Records a call that shards would refuse with SCRIPT_LEFT_SLOT."""
+        script = self._table.find(running.argv)
+        declared = _NO_KEYS if script is None else script.slot(running.argv)
+        self._has_left_slot = slot != declared or declared == _SEVERAL_SLOTS
+        log = self._server.shard_log
+        # Declared keys in several slots have a row of their own.
+        if self._has_left_slot and declared != _SEVERAL_SLOTS and not log.count(UNDECLARED_KEY, entry.name):
+            keys = [key for key in entry.keys(argv) if key_slot(key) != declared]
+            log.add(UNDECLARED_KEY, entry.name, self._context.client, keys)
 
     def may_call(self, argv: list[bytes]) -> bool | None:
         """Implements redis.acl_check_cmd(): returns whether the script's ACL user may run the command, or

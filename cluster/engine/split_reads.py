@@ -10,11 +10,11 @@ from typing import Final
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.slot_stats import SlotStats
 from starling.cluster.session.session import Session
+from starling.cluster.spec.shard_limits import SPLIT_READS
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import Reply
 
-SPLIT_READS: Final = frozenset(("mget", "exists", "touch"))
 _SHORT_REPLY_BYTES: Final = 4
 
 

@@ -5,6 +5,7 @@ from starling.cluster.server.memory_accounting cimport MemoryAccounting
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.server.scripting cimport Scripting
+from starling.cluster.server.shard_log cimport ShardLog
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.keyspace_events cimport KeyspaceEvents
@@ -32,6 +33,7 @@ cdef class Server:
     cdef public MemoryAccounting memory
     cdef public Scripting scripting
     cdef public PubSub pubsub
+    cdef public ShardLog shard_log
     cdef public SlotStats slot_stats
     cdef public object options, core, statistics, lazy_free, host, runner, slot_state, random
     cdef public object users, maintenance, primary_side, replica_side

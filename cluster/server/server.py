@@ -29,6 +29,7 @@ from starling.cluster.server.publications import Publications
 from starling.cluster.server.queries import Queries
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
+from starling.cluster.server.shard_log import ShardLog
 from starling.cluster.server.shared.interface import Sharing
 from starling.cluster.server.slot_stats import SlotStats
 from starling.cluster.server.statistics import Statistics
@@ -91,6 +92,9 @@ class Runner(Protocol):
         """Runs one queued command of a transaction during EXEC, and returns its reply. The command passed the
         pre-execution checks when it was queued.
         """
+
+    def log_transaction(self, session: Session) -> None:
+        """Records for SHARDLOG a transaction across slots that is about to run."""
 
     def is_nested(self) -> bool:
         """Returns whether the current command runs inside EXEC or a script, where it must reply at once and
@@ -221,6 +225,7 @@ class Server:
         "search",
         "sentinel",
         "sessions",
+        "shard_log",
         "sharing",
         "sickness",
         "slot_maps",
@@ -281,7 +286,7 @@ class Server:
         self.publications = Publications(
             core, replication, self.primary_side, self.replica_side, self.pubsub, options
         )
-        self.statistics = Statistics()
+        self.statistics, self.shard_log = Statistics(), ShardLog(clock)
         self.ttl_samples = TtlSamples()
         self.active_expiry = True
         self.faults = Faults()

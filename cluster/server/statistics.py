@@ -72,7 +72,6 @@ class Statistics:
     memory_exceeded_ms: int = 0
     memory_exceeded_since_ms: int = 0
     unexpected_errors: int = 0
-    cross_slot_requests: int = 0
     other_database_requests: int = 0
     counted_error: bytes | None = None
     """An error reply that was already counted when a script's redis.call() failed. When the script returns
@@ -171,7 +170,7 @@ class Statistics:
             stats.calls = stats.rejected_calls = stats.failed_calls = stats.spent_ns = 0
             stats.durations.clear()
         self.errors.clear()
-        self.cross_slot_requests = self.other_database_requests = 0
+        self.other_database_requests = 0
         self._samples.clear()
         self.loop.reset()
         self.connections = self.error_count = self.unexpected_errors = self.validated_payloads = 0

@@ -22,6 +22,7 @@ from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import (
     Access,
     Client,
+    Clients,
     ServerError,
     UnreachableError,
     parse_address,
@@ -59,6 +60,7 @@ from starling.tools.lib.migration.resharding import (
 from starling.tools.lib.migration.transfer import BATCH_KEYS
 from starling.tools.lib.monitoring.events import TIMEOUT_S, EventReader, stream_events
 from starling.tools.lib.monitoring.hot import find_hot_spots
+from starling.tools.lib.monitoring.sharding import find_nodes, read_report
 from starling.tools.lib.monitoring.timeline import EventFormatter, describe_event
 from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
@@ -427,6 +429,33 @@ def hot(
         print_data(json_text(report))
     else:
         print_report(report, has_slots=not cluster.is_standalone)
+
+
+@app.command("check-sharding")
+@with_access
+def check_sharding(
+    where: EntryNode,
+    reset: Annotated[bool, typer.Option("--reset", help="Clear the list after printing it.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    *,
+    access: Access,
+) -> None:
+    """List the requests to a standalone server or unsharded cluster that a sharded cluster would refuse.
+
+    Each kind has an example, a client, a count and a remedy. The exit code is 1 if one address would refuse
+    a request, or if the list is incomplete.
+    """
+    with closing(Clients(access)) as clients:
+        nodes, gaps = find_nodes(clients, parse_address(where), access)
+        report = read_report(nodes)
+        report.gaps += gaps
+        for line in [report.json_text()] if as_json else report.lines():
+            print_data(line)
+        for node in nodes:
+            if reset and show(node.address) in report.recorded_ms:
+                node.call("SHARDLOG", "RESET")
+    if report.refused or report.gaps:
+        raise typer.Exit(1)
 
 
 @app.command()

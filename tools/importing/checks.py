@@ -12,9 +12,10 @@ from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import has_unmet_limit
 from starling.tools.lib.client.connection import config, info, key_count, show
-from starling.tools.lib.console.output import say
+from starling.tools.lib.console.output import print_data, say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.monitoring.sharding import read_report
 from starling.tools.lib.nodes.replicas import shortage
 from starling.tools.lib.nodes.slots import show_ranges
 
@@ -93,6 +94,15 @@ def selected_keys(shards: Iterable[dict[str, str]], database: int | None) -> int
     )
 
 
+def _print_shard_log(source: Source) -> bool:
+    """Prints what shards would refuse. Returns False if no node of the source has such a list."""
+    report = read_report(source.clients[address] for address in source.node_ids)
+    if report.recorded_ms:
+        for line in report.lines():
+            print_data(line)
+    return bool(report.recorded_ms)
+
+
 def check_sides(source: Source, target: ImportTarget, switch: Switch, database: int | None) -> None:
     """Raises AdminError if the copy cannot succeed, and prints what the operator should know before it."""
     target.require_empty()
@@ -108,7 +118,10 @@ def check_sides(source: Source, target: ImportTarget, switch: Switch, database: 
     has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
     statistics = [fields for _, fields in source.reachable("commandstats", "replication")]
     gains_slots = target.is_sharded and not has_slots
-    for text in usage_warnings(statistics, target.primaries()[0], gains_slots=gains_slots):
+    is_listed = gains_slots and _print_shard_log(source)
+    for text in usage_warnings(
+        statistics, target.primaries()[0], gains_slots=gains_slots, is_listed=is_listed
+    ):
         say(f"warning: {text}")
     if obstacle := switch.obstacle():
         say(f"warning: the switch will have to wait: {obstacle}")

@@ -10,12 +10,17 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.nodes.keyspace import select_refusal
 
 _BETWEEN_SERVERS = ("cluster|syncslots", "cluster|flushslot", "trimslots", "sentinel", "_ft.")
-_OUR_OWN = ("ft.syndump", "ft.config")
-"""A backup or rehearsal runs these, and reports the synonyms and the dialect that it finds."""
+_OUR_OWN = ("ft.syndump", "ft.config", "shardlog")
+"""A backup or rehearsal runs these, and reports what it finds."""
 
 
-def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool) -> Iterator[str]:
-    """`servers` has the source's INFO replies. `gains_slots` means that only the target is sharded."""
+def usage_warnings(
+    servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool, is_listed: bool
+) -> Iterator[str]:
+    """`servers` has the source's INFO replies. `gains_slots` means that only the target is sharded.
+
+    `is_listed` means that the source's SHARDLOG was shown, so that no guess about slots is needed.
+    """
     calls: Counter[str] = Counter()
     replica_calls: Counter[str] = Counter()
     for fields in servers:
@@ -44,5 +49,5 @@ def usage_warnings(servers: Iterable[dict[str, str]], target: Client, *, gains_s
             limited.append(text)
     if refused:
         yield f"the source has run commands that the target would refuse: {', '.join(refused)}"
-    if limited:
+    if limited and not is_listed:
         yield f"the source has run commands whose keys must share a slot on shards: {', '.join(limited)}"

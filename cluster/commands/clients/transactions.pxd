@@ -4,6 +4,8 @@ from starling.cluster.server.context cimport Context
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
 
+cdef int _SEVERAL_SLOTS
+
 
 cdef object _multi(Context ctx)
 @cython.locals(session=Session, server=Server, queue=list, failed=cython.bint, broken=cython.bint)

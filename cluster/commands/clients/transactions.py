@@ -5,10 +5,13 @@ from __future__ import annotations
 from starling.cluster.commands.sharing import share_afterwards
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
+from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import NULL_ARRAY, OK, Batch, Reply
+
+_SEVERAL_SLOTS = SEVERAL_SLOTS
+"""A C constant in the compiled build."""
 
 
 @command("MULTI", group="transactions", since="1.2.0", flags="NOSCRIPT LOADING STALE FAST ALLOW_BUSY")
@@ -42,6 +45,8 @@ def _exec(ctx: Context) -> Reply:
     if queue is None:
         raise CommandError("ERR EXEC without MULTI")
     failed, broken = session.queue_failed, _watched_key_changed(server, session)
+    if session.slot == _SEVERAL_SLOTS and not failed:
+        server.runner.log_transaction(session)
     server.watches.forget(session)
     try:
         if failed:

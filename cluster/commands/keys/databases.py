@@ -12,6 +12,7 @@ from starling.cluster.server.selection import database, database_index, use_othe
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.spec.shard_limits import SWAPDB
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import OK, Reply
 
@@ -96,6 +97,7 @@ def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     first = database_index(index1, "ERR invalid first DB index")
     second = database_index(index2, "ERR invalid second DB index")
     one, other = database(ctx, first), database(ctx, second)
+    ctx.server.shard_log.add(SWAPDB, "swapdb", ctx.client, [])
     one.swap(other)
     for each in (one, other):
         ctx.database_replaced(each)

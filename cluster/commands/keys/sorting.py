@@ -17,6 +17,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.session.session import SEVERAL_SLOTS, Kind
 from starling.cluster.spec.command import COMMANDS, command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
+from starling.cluster.spec.shard_limits import SORT_PATTERN
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
@@ -129,6 +130,9 @@ def _check_pattern_allowed(ctx: Context, option: str, pattern: bytes) -> None:
                     " be in different slots."
                 )
             ctx.client.slot = SEVERAL_SLOTS
+            ctx.server.shard_log.add(
+                SORT_PATTERN, ctx.session.last_command, ctx.client, [ctx.argv[1], pattern]
+            )
         if core is not None and (
             slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks
         ):

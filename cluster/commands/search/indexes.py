@@ -20,6 +20,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import adopt_propagated
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.shard_limits import SEARCH_DATABASE
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.search_definitions import Definitions
 
@@ -94,6 +95,7 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
     from starling.cluster.search.definitions import parse_schema
 
     if ctx.db.index:
+        ctx.server.shard_log.add(SEARCH_DATABASE, ctx.session.last_command, ctx.client, [])
         raise CommandError("Cannot create index on db != 0")
     if name in ctx.server.search.indexes:
         raise CommandError("Index already exists")
@@ -181,6 +183,7 @@ def _drop(ctx: Context, name: bytes, *, deletes: bool) -> Reply:
         ctx.propagate_instead(drop_definition())
         return OK
     if ctx.db.index:
+        ctx.server.shard_log.add(SEARCH_DATABASE, ctx.session.last_command, ctx.client, [])
         raise CommandError(_OTHER_DATABASE)
     # The definition goes last, so that the command can be repeated after a crash or a failover.
     return delete_documents(ctx, index, drop_definition)

@@ -186,6 +186,8 @@ def _apply(ctx: Context, name: str) -> None:
 def config_resetstat(ctx: Context) -> Reply:
     """Resets the statistics that INFO reports."""
     ctx.server.statistics.reset()
+    ctx.server.shard_log.reset()
+    ctx.server.shard_log.cross_slot_requests = 0
     ctx.server.lazy_free.freed_objects = 0
     ctx.server.primary_side.reset_statistics()
     ctx.server.host.reset_statistics()

@@ -297,7 +297,7 @@ def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("acl_access_denied_cmd", statistics.acl_denials.get("command", 0))
     out.add("acl_access_denied_key", statistics.acl_denials.get("key", 0))
     out.add("acl_access_denied_channel", statistics.acl_denials.get("channel", 0))
-    out.add("cross_slot_requests", statistics.cross_slot_requests)
+    out.add("cross_slot_requests", server.shard_log.cross_slot_requests)
     out.add("other_database_requests", statistics.other_database_requests)
     out.extend(hosted)
 

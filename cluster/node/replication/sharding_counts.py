@@ -27,7 +27,7 @@ class ShardingCounts:
         may_send = replication.primary is None and side.replicas and not replication.offset_frozen
         if not (self._server.options.cluster_unsharded and may_send) or now_ms < self._next_ms:
             return
-        counts = statistics.cross_slot_requests, statistics.other_database_requests
+        counts = self._server.shard_log.cross_slot_requests, statistics.other_database_requests
         syncs = side.full_syncs + side.partial_syncs
         # What is sent before a replica's snapshot starts never reaches that replica.
         is_online = all(replica.is_online for replica in side.replicas)
@@ -39,5 +39,6 @@ class ShardingCounts:
     def promoted(self) -> None:
         statistics, side = self._server.statistics, self._server.replica_side
         if match := _FORMAT.fullmatch(side.sharding_counts):
-            statistics.cross_slot_requests, statistics.other_database_requests = map(int, match.groups())
+            log = self._server.shard_log
+            log.cross_slot_requests, statistics.other_database_requests = map(int, match.groups())
         side.sharding_counts = b""

@@ -27,6 +27,7 @@ GROUPS = {
         Subcommand("info", _ADMIN, "Count the keys, slots and replicas of each primary."),
         Subcommand("events", _ADMIN, "Show failures, elections and slot moves."),
         Subcommand("hot", _ADMIN, "Show the hottest slots, and the hottest and largest keys."),
+        Subcommand("check-sharding", _ADMIN, "List the requests that shards would refuse."),
         Subcommand("top", "top.subcommands", "Show a cluster live in the terminal."),
         Subcommand("dashboard", "dashboard.subcommands", "Show a cluster live in the browser."),
     ),

@@ -1,25 +1,37 @@
-"""The requests that one address cannot serve on a sharded cluster, mostly since they would cover one node."""
+"""The errors for the requests that one address cannot serve. cluster/engine/shard_rules.py decides which."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.engine.command_table import CommandEntry, is_custom
-from starling.cluster.node.standalone.routing.splitting import SPLITTABLE, is_splittable, sets_values
+from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.shard_rules import command_kind, slots_kind
+from starling.cluster.node.standalone.routing.splitting import is_splittable
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS
+from starling.cluster.spec import shard_limits as limits
 from starling.protocol.resp.types import ErrorReply
 
 _OWN_PORT: Final = "it would cover only one node. Send it to each node's own port"
-_REFUSED: Final = {
-    **dict.fromkeys(("monitor", "sync", "psync", "replconf", "shutdown", "debug"), _OWN_PORT),
-    **dict.fromkeys(("client|pause", "client|unpause"), _OWN_PORT),
-    "client|unblock": "clients block on the key's node. Use CLIENT KILL, or that node's own port",
-    "ssubscribe": "shard channels move with their slot. Use SUBSCRIBE and PUBLISH, or a cluster client",
+_REASONS: Final = {
+    limits.ONE_NODE: ("{}", _OWN_PORT),
+    limits.CUSTOM: ("{} without keys", _OWN_PORT),
+    limits.SHARD_CHANNEL: (
+        "{}",
+        "shard channels move with their slot. Use SUBSCRIBE and PUBLISH, or a cluster client",
+    ),
+    limits.KEYLESS_IN_MULTI: ("{} in MULTI", "a transaction runs on one shard. Send it separately"),
+    limits.TRACKING: (
+        "{}",
+        "invalidations would cover one shard. Turn client-side caching off, or use a cluster client",
+    ),
+    limits.NOTIFICATIONS: ("A subscription to keyspace notifications", _OWN_PORT),
+    limits.NOTIFICATION_PATTERN: (
+        "A pattern that matches keyspace notifications",
+        f"{_OWN_PORT}, or begin the pattern with the prefix of your own channels",
+    ),
 }
-_IN_TRANSACTIONS: Final = frozenset(("ping", "echo", "time", "select", "unwatch", "publish", "info", "role"))
-"""The commands without keys that any primary can run."""
-_NOTIFICATIONS: Final = (b"__keyspace", b"__keyevent", b"__key*", b"__key?")
+_UNBLOCK: Final = "clients block on the key's node. Use CLIENT KILL, or that node's own port"
 _CROSS_SLOT: Final = ErrorReply(
     b"CROSSSLOT Keys in request don't hash to the same slot. This cluster is sharded, so give them the same "
     b"{hash tag}"
@@ -30,44 +42,22 @@ _NOT_ATOMIC: Final = ErrorReply(
 )
 
 
-def _unavailable(what: str, reason: str) -> ErrorReply:
-    return ErrorReply(
-        f"ERR {what} is not available on standalone-port of a sharded cluster: {reason}".encode()
-    )
-
-
 def refusal(
     entry: CommandEntry, argv: list[bytes], server: Server, *, is_in_transaction: bool
 ) -> ErrorReply | None:
-    name = entry.name
-    if name in _REFUSED:
-        return _unavailable(_title(name), _REFUSED[name])
-    if entry.is_keyed and name != "sunsubscribe":
-        # EXEC decides whether a transaction may be split.
-        may_split_values = is_in_transaction or server.options.standalone_split_transactions
-        return _slots_refusal(entry, argv, may_split_values=may_split_values)
-    if is_in_transaction and entry.is_queued and name not in _IN_TRANSACTIONS:
-        return _unavailable(f"{_title(name)} in MULTI", "a transaction runs on one shard. Send it separately")
-    if name == "client|tracking" and argv[2].lower() == b"on":
-        reason = "invalidations would cover one shard. Turn client-side caching off, or use a cluster client"
-        return _unavailable(_title(name), reason)
-    if name in ("subscribe", "psubscribe") and any(each.startswith(_NOTIFICATIONS) for each in argv[1:]):
-        return _unavailable("A subscription to keyspace notifications", _OWN_PORT)
-    if name == "psubscribe" and any(map(server.events.can_match, argv[1:])):
-        reason = f"{_OWN_PORT}, or begin the pattern with the prefix of your own channels"
-        return _unavailable("A pattern that matches keyspace notifications", reason)
-    return _unavailable(f"{_title(name)} without keys", _OWN_PORT) if is_custom(entry.spec) else None
-
-
-def _slots_refusal(entry: CommandEntry, argv: list[bytes], *, may_split_values: bool) -> ErrorReply | None:
-    if entry.slot(argv) != SEVERAL_SLOTS:
+    if kind := command_kind(entry, argv, server, is_in_transaction):
+        what, reason = ("{}", _UNBLOCK) if entry.name == "client|unblock" else _REASONS[kind]
+        what = what.format(entry.name.upper().replace("|", " "))
+        return ErrorReply(
+            f"ERR {what} is not available on standalone-port of a sharded cluster: {reason}".encode()
+        )
+    if not entry.is_keyed or entry.name == "sunsubscribe" or entry.slot(argv) != SEVERAL_SLOTS:
         return None
-    if entry.name not in SPLITTABLE:
+    kind = slots_kind(entry)
+    if kind == limits.CROSS_SLOT:
         return _CROSS_SLOT
     if not is_splittable(entry, argv):
         return ErrorReply(b"ERR wrong number of arguments for '%b' command" % entry.name.encode())
-    return _NOT_ATOMIC if sets_values(entry) and not may_split_values else None
-
-
-def _title(name: str) -> str:
-    return name.upper().replace("|", " ")
+    # EXEC decides whether a transaction may be split.
+    may_split_values = is_in_transaction or server.options.standalone_split_transactions
+    return _NOT_ATOMIC if kind == limits.MULTI_SET and not may_split_values else None

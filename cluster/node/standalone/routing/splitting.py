@@ -6,10 +6,7 @@ So is JSON.MGET, because an owner takes all arguments of a read across slots for
 
 from __future__ import annotations
 
-from typing import Final
-
 from starling.cluster.engine.command_table import CommandEntry
-from starling.cluster.engine.split_reads import SPLIT_READS
 from starling.cluster.node.standalone.routing.request import (
     Pieces,
     Procedure,
@@ -20,12 +17,11 @@ from starling.cluster.node.standalone.routing.request import (
 )
 from starling.cluster.session.session import SEVERAL_SLOTS
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.shard_limits import SPLIT_READS, SPLITTABLE
 from starling.cluster.store.json.parser import DEPTH_MAX, parse
 from starling.cluster.store.json.path import parse_path
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.reply_scanner import interleave_arrays
-
-SPLITTABLE: Final = SPLIT_READS | {"mset", "del", "unlink", "json.mget", "json.mset"}
 
 
 def is_splittable(entry: CommandEntry, argv: list[bytes]) -> bool:

@@ -183,6 +183,6 @@ def test_a_new_primary_continues_the_counts_of_requests_that_need_one_shard(clus
     cluster.run(2000)
     old.crash()
     cluster.until(lambda: any(host.node.replication.primary is None for host in others), 30_000)
-    [stats] = (host.node.server.statistics for host in others if host.node.replication.primary is None)
+    [server] = (host.node.server for host in others if host.node.replication.primary is None)
     expected = (0, 0) if meanwhile == "reset" else (2, 1)
-    assert (stats.cross_slot_requests, stats.other_database_requests) == expected
+    assert (server.shard_log.cross_slot_requests, server.statistics.other_database_requests) == expected

@@ -1,0 +1,91 @@
+"""Decides whether one address refuses a request on a sharded cluster.
+
+The routing turns the answer into an error. A node without shards records it for SHARDLOG instead, and so do
+the scripts and handlers that have a rule of their own, at the place where shards refuse.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.engine.command_table import CommandEntry, CommandTable, is_custom
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import SEVERAL_SLOTS, Session
+from starling.cluster.spec import shard_limits as limits
+from starling.cluster.spec.shard_limits import CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
+from starling.protocol.keyslot import key_slot
+
+_SEVERAL_SLOTS = SEVERAL_SLOTS
+_CROSS_SLOT, _MULTI_SET, _SPLIT, _SPLITTABLE = CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
+"""C constants in the compiled build."""
+
+_NOTIFICATIONS: Final = (b"__keyspace", b"__keyevent", b"__key*", b"__key?")
+
+
+def slots_kind(entry: CommandEntry) -> str:
+    """Returns the kind of a command whose keys are in several slots."""
+    if entry.name not in _SPLITTABLE:
+        return _CROSS_SLOT
+    return _MULTI_SET if entry.key_step > 1 else _SPLIT
+
+
+def command_kind(entry: CommandEntry, argv: list[bytes], server: Server, is_in_transaction: bool) -> str:
+    """Returns why a request is refused whatever its slots are, or an empty string."""
+    name = entry.name
+    if name in limits.ALWAYS_REFUSED:
+        return limits.ALWAYS_REFUSED[name]
+    if entry.is_keyed and name != "sunsubscribe":
+        return ""
+    if is_in_transaction and entry.is_queued and name not in limits.IN_TRANSACTIONS:
+        return limits.KEYLESS_IN_MULTI
+    if name == "client|tracking":
+        return limits.TRACKING if argv[2].lower() == b"on" else ""
+    if name in ("subscribe", "psubscribe"):
+        for channel in argv[1:]:
+            if channel.startswith(_NOTIFICATIONS):
+                return limits.NOTIFICATIONS
+        can_match = name == "psubscribe" and any(map(server.events.can_match, argv[1:]))
+        return limits.NOTIFICATION_PATTERN if can_match else ""
+    return limits.CUSTOM if is_custom(entry.spec) else ""
+
+
+def log_command(server: Server, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
+    """Takes a request, or a command that EXEC runs, whose entry says that it may be refused."""
+    if server.is_sharded:
+        return
+    kind = command_kind(entry, argv, server, session.queue is not None)
+    if kind:
+        server.shard_log.add(kind, entry.name, session, [])
+
+
+def log_slots(server: Server, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
+    """Takes a request that has used several slots, which need not be those of its own keys."""
+    kind = slots_kind(entry)
+    if kind is _CROSS_SLOT and (entry.slot(argv) != _SEVERAL_SLOTS or entry.name == "sunsubscribe"):
+        return
+    if not server.shard_log.count(kind, entry.name):
+        server.shard_log.add(kind, entry.name, session, _in_two_slots(entry.keys(argv)))
+
+
+def log_transaction(server: Server, table: CommandTable, session: Session) -> None:
+    """Takes a transaction across slots before it runs."""
+    assert session.queue is not None
+    kind = limits.WATCH if session.watched else limits.TRANSACTION
+    is_counted = server.shard_log.count(kind, "exec")
+    keys = [] if is_counted else [key for _, key in session.watched]
+    for argv in session.queue:
+        entry = table.find(argv)
+        assert entry is not None  # it was found when it was queued
+        if entry.may_cross_slots and slots_kind(entry) is _CROSS_SLOT:
+            log_slots(server, session, entry, argv)
+        if not is_counted:
+            keys += entry.keys(argv)
+    if not is_counted:
+        server.shard_log.add(kind, "exec", session, _in_two_slots(keys))
+
+
+def _in_two_slots(keys: list[bytes]) -> list[bytes]:
+    for key in keys:
+        if key_slot(key) != key_slot(keys[0]):
+            return [keys[0], key]
+    return keys
