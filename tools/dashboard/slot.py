@@ -11,7 +11,7 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.lib.client.connection import Client, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.live.monitor import ClusterMonitor
-from starling.tools.lib.nodes.keyspace import count_in_slots, databases, in_database, keys_in_slot
+from starling.tools.lib.nodes.keyspace import count_in_slots, counts_by_database, in_database, keys_in_slot
 from starling.tools.lib.nodes.slot_usage import measured_bytes
 from starling.tools.lib.nodes.slots import SLOT_COUNT
 
@@ -66,8 +66,8 @@ def _sample(client: Client, slot: int) -> tuple[list[str], list[Any], list[Any]]
     """
     labels: list[str] = []
     sizes, idle = [], []
-    for database in databases(client):
-        keys = keys_in_slot(client, database, slot, _KEYS_MAX - len(labels))
+    for database, [count] in counts_by_database(client, [slot]).items():
+        keys = keys_in_slot(client, database, slot, min(count, _KEYS_MAX - len(labels)))
         labels += (key.decode(errors="replace") + (f" (db {database})" if database else "") for key in keys)
         sizes += in_database(client, database, [("MEMORY", "USAGE", key) for key in keys])
         idle += in_database(client, database, [("OBJECT", "IDLETIME", key) for key in keys])

@@ -159,10 +159,11 @@ def test_several_databases(archived, starling, tmp_path, seed):
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("method", ["atomic", "keys"])
 def test_reshards_within_and_after_the_period(archived, starling, tmp_path, seed, method):
-    with Cluster(primaries=2, replicas=0, write_acks=0, node_timeout_ms=30_000) as cluster:
+    options = {"write_acks": 0, "node_timeout_ms": 30_000, "cluster_databases": 6}
+    with Cluster(primaries=2, replicas=0, **options) as cluster:
         first, second = cluster.primary_of(TAGS[0]), cluster.primary_of(TAGS[-1])
         owners = {tag: cluster.primary_of(tag) for tag in TAGS}
-        data = Data(seed, [0], lambda: [first.port, second.port], lambda key: owners[key[:7]].port)
+        data = Data(seed, [0, 5], lambda: [first.port, second.port], lambda key: owners[key[:7]].port)
 
         def reshard():
             before = dict(owners)

@@ -154,7 +154,7 @@ def cancel_needless_restores(cluster: Cluster, report: Report) -> bool:
 
 def delete_restored(primary: Client, slots: Sequence[int]) -> None:
     """Empties slots that the primary is restoring."""
-    for database in database_sizes(primary):
+    for database in reversed(database_sizes(primary)):  # Database 0 may list the keys of the others.
         for slot in compress(slots, count_in_database(primary, database, slots)):
             while keys := keys_in_slot(primary, database, slot, _DELETED_AT_ONCE):
                 checked(in_database(primary, database, [("ASKING",), ("UNLINK", *keys)]))

@@ -24,7 +24,8 @@ def databases(client: Client) -> list[int]:
     """Returns the numbers of the databases in which the node may have keys to migrate.
 
     Database 0 is included even if it looks empty, because deletions may still have to be migrated. Starling's
-    GETKEYSINSLOT keeps listing a deleted key while the migration's target node may have a copy of it.
+    GETKEYSINSLOT keeps listing a deleted key while the migration's target node may have a copy of it. Those
+    of other empty databases also appear in database 0.
     """
     return sorted({0, *database_sizes(client)})
 
@@ -61,11 +62,12 @@ def missing_database(primaries: Iterable[Client], database: int) -> str:
     for client in primaries:
         if refusal := select_refusal(client, database):
             is_cluster = info(client, "cluster").get("cluster_enabled") == "1"
-            is_sharded = is_cluster and config(client, "cluster-unsharded") != "yes"
-            directive = "cluster-databases" if is_sharded else "databases"
-            # A node that has the database refuses it until all members have been upgraded.
-            has_it = database < int(config(client, directive) or 0)
-            remedy = "Finish its upgrade" if has_it else f"Raise `{directive}` on all its nodes"
+            remedy = f"Set `databases` above {database} on all its nodes"
+            if is_cluster and config(client, "cluster-unsharded") != "yes":
+                remedy = (
+                    f"Set `cluster-databases` above {database} on all its nodes, "
+                    "which needs Starling 2.0 or Valkey 9"
+                )
             return f"database {database}, which the target refuses ({refusal}). {remedy}"
     return ""
 
@@ -80,7 +82,23 @@ def count_in_database(client: Client, database: int, slots: Iterable[int]) -> li
     return checked(in_database(client, database, [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]))
 
 
+def counts_by_database(client: Client, slots: Sequence[int]) -> dict[int, list[int]]:
+    """Returns the node's number of keys in each of the slots, for each of its databases().
+
+    If an open slot has no keys in database 0, Starling shows those of the next database there, so that
+    redis-cli migrates them. They count only once here.
+    """
+    counts = {database: count_in_database(client, database, slots) for database in databases(client)}
+    rows = enumerate(zip(*counts.values(), strict=True))
+    suspects = [at for at, (first, *others) in rows if first and first in others]
+    samples = client.call_all([("CLUSTER", "GETKEYSINSLOT", slots[at], 1) for at in suspects])
+    probes = [each for keys in samples for each in (("ASKING",), ("EXISTS", *keys))]
+    for at, reply in zip(suspects, client.pipeline(probes)[1::2], strict=True):
+        if reply == 0 or (isinstance(reply, ServerError) and reply.code == "ASK"):
+            counts[0][at] = 0
+    return counts
+
+
 def count_in_slots(client: Client, slots: Sequence[int]) -> list[int]:
     """Returns the node's number of keys in each of the slots, summed over all databases."""
-    counts = [count_in_database(client, database, slots) for database in databases(client)]
-    return [sum(of_slot) for of_slot in zip(*counts, strict=True)]
+    return [sum(of_slot) for of_slot in zip(*counts_by_database(client, slots).values(), strict=True)]

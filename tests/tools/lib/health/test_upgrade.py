@@ -31,6 +31,13 @@ def test_the_defaults_of_two_releases_are_no_drift():
     assert len([*drift([replace(old, has_async_defaults=False), new])]) == 3
 
 
+def test_the_numbers_of_databases_must_match_except_during_an_upgrade():
+    one, many = (NodeSettings(f"a:{each}", {DIRECTIVE: {"cluster-databases": each}}) for each in ("1", "16"))
+    [found] = drift([one, many])
+    assert "cluster-databases differs" in found.text
+    assert [*drift([replace(one, has_async_defaults=True), many])] == []
+
+
 @pytest.mark.parametrize(
     ("directives", "lines"),
     [

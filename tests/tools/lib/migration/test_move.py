@@ -6,9 +6,11 @@ from copy import deepcopy
 
 import pytest
 
+from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.check import check
 from starling.tools.lib.migration.move import MoveError, estimate_volumes, move_slots
 from starling.tools.lib.migration.plan import Move
+from starling.tools.lib.migration.rehearsal import rehearse
 from starling.tools.lib.nodes.slot_usage import total
 from tests.tools.lib.fake_cluster import HOST, CountingProgress, FakeCluster, three_primaries, with_replicas
 
@@ -111,6 +113,15 @@ def test_a_refused_setslot_does_not_close_slots_that_clients_already_use(fake):
         move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
     assert b"new" in fake.serving(0, b"new")
     assert not fake.nodes[2].importing
+
+
+def test_the_rehearsal_fails_if_the_target_lacks_a_database(fake):
+    fake.nodes[1].other_databases = {3: {0: {b"a": b"3"}}}
+    fake.fail_once[2, "SELECT 3"] = "ERR DB index is out of range"
+    cluster = fake.cluster(1)
+    source, target = (cluster.find(fake.nodes[port].id) for port in (1, 2))
+    with pytest.raises(AdminError, match="keys in database 3, which the target refuses"):
+        rehearse(cluster, source, target, estimate_volumes(cluster, moves(fake, 0)))
 
 
 def test_keys_of_all_databases_move(fake):

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+from collections import Counter
 from contextlib import closing, contextmanager
 
 import pytest
@@ -19,7 +21,7 @@ from starling.tools.lib.client.connection import (
     parse_address,
     show,
 )
-from starling.tools.lib.nodes.keyspace import database_sizes, in_database
+from starling.tools.lib.nodes.keyspace import count_in_slots, database_sizes, in_database
 from starling.tools.lib.nodes.topology import view
 from tests.support.oracle import real_server
 from tests.support.peers import peer_program
@@ -112,8 +114,9 @@ def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, starling, 
     assert cluster.primary_of(tag).admin.call("LRANGE", tag, 0, -1) == kept
 
 
-def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
-    with started(tmp_path, "valkey", **{"cluster-databases": "4"}) as cluster:
+@pytest.mark.parametrize("kind", ["starling", "valkey"])
+def test_the_keys_of_all_databases_move(tmp_path, starling, kind):
+    with started(tmp_path, kind, **{"cluster-databases": "4"}) as cluster:
         slot, source, target = slot_and_clients(cluster, "06S")
         where = show(source.address)
         for database in (0, 1, 3):
@@ -128,9 +131,16 @@ def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
 
         assert main(["reshard", where, "--from", where, "--to", show(target.address), "--slots=1", "-y"]) == 0
         assert_all_at(target)
+        assert "450 keys" in starling("info", where).out
+        report = json.loads(starling("hot", where, "--json", "--seconds=0.05", "--count=450").out)
+        assert Counter(each["database"] for each in report["large_keys"]) == {0: 150, 1: 150, 3: 150}
         set_slot(source, slot, "IMPORTING", target)
         set_slot(target, slot, "MIGRATING", source)
-        assert main(["fix", where]) == 0
+        checked(in_database(source, 3, [("ASKING",), ("SET", "{06S}7", "other")]))
+        assert (count_in_slots(source, [slot]), count_in_slots(target, [slot])) == ([1], [450])
+        error = " ".join(starling("fix", where, code=1).err.split())
+        assert error.count("'{06S}7'") == error.count("'{06S}7' in database 3") == 1
+        starling("fix", where, "--on-conflict", "keep-owner", "--yes")
         assert_all_at(source)
         # rebalance gives away a node's highest slots.
         last = target
@@ -141,3 +151,22 @@ def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
         cluster.wait_ok()
         assert cluster.primary_of(key).admin is not last
         assert in_database(cluster.primary_of(key).admin, 2, [("GET", key)]) == [b"v"]
+        cluster.reset()
+        assert not any(database_sizes(node.admin) for node in cluster.nodes)
+
+
+def test_fix_deletes_the_stale_copy_of_a_key_whose_database_is_now_empty(tmp_path):
+    with started(tmp_path, "starling", **{"cluster-databases": "4"}) as cluster:
+        slot, source, target = slot_and_clients(cluster, "a")
+        checked(in_database(source, 2, [("SET", "a", "old")]))
+        set_slot(target, slot, "IMPORTING", source)
+        set_slot(source, slot, "MIGRATING", target)
+        checked(in_database(target, 2, [("ASKING",), ("SET", "a", "old")]))
+        # A MIGRATE that times out leaves the key in doubt.
+        target.call("CLIENT", "PAUSE", 60_000, "WRITE")
+        migrate = "MIGRATE", *target.address, "a", 2, 200
+        timeout, deleted = in_database(source, 2, [migrate, ("DEL", "a")])
+        assert (timeout.code, deleted, database_sizes(source)) == ("IOERR", 1, {})
+        target.call("CLIENT", "UNPAUSE")
+        assert main(["fix", show(source.address)]) == 0
+        assert (cluster.primary_of("a").admin, database_sizes(target)) == (target, {})
