@@ -174,9 +174,11 @@ def test_reshards_within_and_after_the_period(archived, starling, tmp_path, seed
         def logged_reshard():
             start = archive.mark()
             reshard()
+            data.call(5, TAGS[0], "SET", tock := f"tock{TAGS[0].decode()}", 1)
             log = starling(
                 "archive", "log", archive.running.place, "--json", "--from", start, "--to", archive.mark()
             )
-            assert {json.loads(each)["command"][1] for each in log.out.splitlines()} == {"tick"}
+            lines = map(json.loads, log.out.splitlines())
+            assert {(each["database"], each["command"][1]) for each in lines} == {(0, "tick"), (5, tock)}
 
         check(archive := archived(cluster), data, starling, tmp_path, reshard, logged_reshard)

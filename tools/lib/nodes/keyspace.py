@@ -61,7 +61,7 @@ def missing_database(primaries: Iterable[Client], database: int) -> str:
     """Says why a target cannot take keys in a database, and what to do about it. Returns "" if it can."""
     for client in primaries:
         if refusal := select_refusal(client, database):
-            is_cluster = info(client, "cluster").get("cluster_enabled") == "1"
+            is_cluster = info(client).get("cluster_enabled") == "1"
             remedy = f"Set `databases` above {database} on all its nodes"
             if is_cluster and config(client, "cluster-unsharded") != "yes":
                 remedy = (
