@@ -73,8 +73,7 @@ def missing_database(primaries: Iterable[Client], database: int) -> str:
 
 
 def keys_in_slot(client: Client, database: int, slot: int, limit: int) -> list[bytes]:
-    keys: list[bytes]
-    [keys] = checked(in_database(client, database, [("CLUSTER", "GETKEYSINSLOT", slot, limit)]))
+    keys: list[bytes] = checked(in_database(client, database, [("CLUSTER", "GETKEYSINSLOT", slot, limit)]))[0]
     return keys
 
 

@@ -48,7 +48,8 @@ def move_a_large_slot(cluster, prepare, databases=(0,)):
         in_database(source.admin, database, [fill])
     prepare(source, target)
     cluster.move_slots(1, source, target, "keys")
-    assert (database_sizes(source.admin), database_sizes(target.admin)) == ({}, dict.fromkeys(databases, KEYS))
+    assert not database_sizes(source.admin)
+    assert database_sizes(target.admin) == dict.fromkeys(databases, KEYS)
     return int(info(source.admin, "stats")["migrate_cached_sockets"])
 
 
