@@ -1,7 +1,8 @@
 """The frames in which the source of an atomic slot migration sends its data to the target.
 
 A frame is a header (kind, number of keys, payload length) and a payload. The target applies each frame as a
-whole, so a transaction never spans two.
+whole, so a transaction never spans two. The commands of each frame begin and end in database 0, so the target
+can insert a frame anywhere in its replication stream and its AOF.
 """
 
 from __future__ import annotations
@@ -47,6 +48,10 @@ class Frame(NamedTuple):
 
     def encode(self) -> bytes:
         return _HEADER.pack(self.kind, self.keys, len(self.payload)) + self.payload
+
+
+def select_command(database: int) -> list[bytes]:
+    return [b"SELECT", b"%d" % database]
 
 
 class FrameReader:

@@ -9,6 +9,8 @@ The JSON object may have these members; unknown ones are ignored:
 - marks, {slot: [kind, node id]}: the slot is migrating to or importing from that node; null makes it stable.
 - doubt, {slot: [key, ...]}: the migration's target may have a stale copy of these keys (bytes as Latin-1).
 - resolved, {slot: [key, ...]}: the target no longer has a stale copy of these keys.
+- databases, {number: {doubt, resolved}}: the same for keys outside database 0. They are kept apart, because
+  a node that knows only database 0 would take them for its own.
 - fences, {slot: token}: the newest restore token from the migration's source, used to reject delayed
   RESTOREs.
 - claim, [node id, version, config epoch, shard id, slots]: the slots that the primary owns, as ranges or hex.
@@ -30,6 +32,9 @@ from starling.protocol.gossip.messages import ClaimFact
 PREFIX: Final = b"slot-state:"
 RDB_FIELD: Final = b"slot-state"
 
+DatabaseKey = tuple[int, bytes]
+"""A database's index and a key's name."""
+
 
 @dataclass(slots=True)
 class SlotRecord:
@@ -40,8 +45,8 @@ class SlotRecord:
     """
 
     marks: dict[int, tuple[str, str] | None] = field(default_factory=dict)
-    doubt: dict[int, list[bytes]] = field(default_factory=dict)
-    resolved: dict[int, list[bytes]] = field(default_factory=dict)
+    doubt: dict[int, list[DatabaseKey]] = field(default_factory=dict)
+    resolved: dict[int, list[DatabaseKey]] = field(default_factory=dict)
     restore_tokens: dict[int, str] = field(default_factory=dict)
     claim: ClaimFact | None = None
     migrations: str | None = None
@@ -66,8 +71,14 @@ def to_command(record: SlotRecord) -> list[bytes]:
 
 def encode(record: SlotRecord) -> bytes:
     members: dict[str, object] = {"marks": record.marks, "fences": record.restore_tokens, "save": record.save}
+    databases: dict[int, dict[str, dict[int, list[str]]]] = {}
     for name, table in (("doubt", record.doubt), ("resolved", record.resolved)):
-        members[name] = {slot: [key.decode("latin-1") for key in keys] for slot, keys in table.items()}
+        for slot, keys in table.items():
+            for database, key in keys:
+                by_slot = databases.setdefault(database, {}).setdefault(name, {})
+                by_slot.setdefault(slot, []).append(key.decode("latin-1"))
+    members |= databases.pop(0, {})
+    members["databases"] = databases
     if record.claim is not None:
         members["claim"] = _claim_fields(record.claim)
     members["owners"] = [_claim_fields(claim) for claim in record.owners]
@@ -92,8 +103,8 @@ def decode(data: bytes) -> SlotRecord:
         marks = members.get("marks", {}).items()
         return SlotRecord(
             {_slot(slot): None if mark is None else (str(mark[0]), str(mark[1])) for slot, mark in marks},
-            _keys(members.get("doubt", {})),
-            _keys(members.get("resolved", {})),
+            _keys(members, "doubt"),
+            _keys(members, "resolved"),
             {_slot(slot): str(token) for slot, token in members.get("fences", {}).items()},
             _claim(*members["claim"]) if "claim" in members else None,
             str(members["migrations"]) if "migrations" in members else None,
@@ -112,8 +123,14 @@ def _slot(number: str | int) -> int:
     return slot
 
 
-def _keys(table: dict[str, list[str]]) -> dict[int, list[bytes]]:
-    return {_slot(slot): [key.encode("latin-1") for key in keys] for slot, keys in table.items()}
+def _keys(members: dict[str, Any], name: str) -> dict[int, list[DatabaseKey]]:
+    table: dict[int, list[DatabaseKey]] = {}
+    for number, part in (("0", members), *members.get("databases", {}).items()):
+        if (database := int(number)) < 0:
+            raise ValueError(f"invalid database {database}")
+        for slot, keys in part.get(name, {}).items():
+            table.setdefault(_slot(slot), []).extend((database, key.encode("latin-1")) for key in keys)
+    return table
 
 
 def _claim(node_id: str, version: int, config_epoch: int, shard_id: str, slots: Any) -> ClaimFact:

@@ -68,6 +68,8 @@ class SlotsChanged:
 
     gained: tuple[int, ...]
     dropped: tuple[int, ...]
+    migrating: tuple[int, ...] = ()
+    """Those of `dropped` that were moving key by key."""
 
 
 @value

@@ -12,7 +12,7 @@ from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot, is_custom
-from starling.cluster.engine.open_slots import count_keys
+from starling.cluster.engine.open_slots import count_keys, database_keys
 from starling.cluster.engine.unknown import unknown_subcommand
 from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
@@ -510,7 +510,7 @@ def check_late_asking(server: Server, request: Request) -> Reply:
     keys = keys_of(request.entry, request.argv, request.queued)
     if common_slot(keys) not in core.importing:
         return PASS
-    is_redirected = server.host.migrations.is_redirected(session, keys)
+    is_redirected = server.host.migrations.is_redirected(session, database_keys(session, request.commands()))
     if is_redirected is None:
         return LATER
     if is_redirected:

@@ -37,7 +37,7 @@ def count_keys(server: Server, session: Session, slot: int, commands: Commands) 
     absent = [(index, key) for index, key in keys if server.databases[index].peek(key) is None]
     # ASK has said nothing about the keys of a database that a script selects, so the target must have them.
     is_reselected: bool = session.database != session.context.client.database
-    return len(keys) + is_reselected, len([1 for each in absent if each[1] not in in_doubt])
+    return len(keys) + is_reselected, len([1 for each in absent if each not in in_doubt])
 
 
 def _crosses_databases(session: Session, commands: Commands) -> bool:

@@ -26,7 +26,9 @@ _AOF, _REPLICAS, _OBSERVER = 1, 2, 4
 """The destinations of a write, as bits. They are C constants in the compiled build."""
 REPLICAS, ALL = _REPLICAS, _AOF | _REPLICAS
 
-WriteObserver = Callable[[list[list[bytes]]], None]
+Write = tuple[int, list[bytes]]
+"""The index of a database, and a command that has run in it."""
+WriteObserver = Callable[[list[Write]], None]
 Renamer = Callable[[list[bytes], list[list[bytes]] | None], list[list[bytes]] | None]
 
 
@@ -126,7 +128,7 @@ class Propagation:
                 for _, argv, _ in pending:
                     self.unsafe.add(argv)
             if self.observer is not None and to_replicas:
-                writes = [argv for _, argv, targets in pending if targets & _OBSERVER]
+                writes = [(database, argv) for database, argv, targets in pending if targets & _OBSERVER]
                 if writes:
                     self.observer(writes)
         except MemoryError:

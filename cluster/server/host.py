@@ -51,6 +51,7 @@ class Migration:
 
     host: str
     port: int
+    source_database: int
     database: int
     timeout_ms: int
     keys: tuple[bytes, ...]

@@ -21,7 +21,7 @@ cdef class SlotTables:
     cdef public ExpiryIndex expiry
     cdef public object field_expiry, lazy_free, ledger
     cdef public RandomKeys _random, _random_expiring
-    cdef readonly set hidden_slots
+    cdef public set hidden_slots
     cdef dict _postponed_hashes
 
     @cython.locals(slot=Slot)

@@ -155,6 +155,8 @@ class SlotTables:
 
     def stored_count(self) -> int:
         """Returns the number of keys, including those in hidden slots."""
+        if not self.may_have_keys():
+            return 0
         return self._count + sum([self.slots[slot].count for slot in self.hidden_slots])
 
     def may_have_keys(self) -> bool:

@@ -18,8 +18,8 @@ NODE, SHARD = "a" * 40, "b" * 40
 def test_a_record_round_trips(slots):
     record = SlotRecord(
         marks={0: ("migrating", NODE), 16383: None},
-        doubt={0: [b"", bytes(range(256))]},
-        resolved={7: [b'"\r\n']},
+        doubt={0: [(0, b""), (0, bytes(range(256))), (3, b"")]},
+        resolved={7: [(15, b'"\r\n')]},
         restore_tokens={1: f"{SHARD}:1:2:3"},
         claim=ClaimFact(NODE, 5, 3, "", slots, SHARD),
     )
@@ -30,7 +30,7 @@ def test_a_record_round_trips(slots):
 
 def test_the_format_is_stable():
     data = b'slot-state:{"marks":{"0":["importing","%b"]},"doubt":{"5":["k"]}}' % NODE.encode()
-    assert slot_records.encode(SlotRecord(marks={0: ("importing", NODE)}, doubt={5: [b"k"]})) == data
+    assert slot_records.encode(SlotRecord(marks={0: ("importing", NODE)}, doubt={5: [(0, b"k")]})) == data
 
 
 def test_members_of_a_later_release_are_ignored():
@@ -59,3 +59,8 @@ def test_members_of_a_later_release_are_ignored():
 def test_a_malformed_record_is_a_value_error(text):
     with pytest.raises(ValueError, match=r"."):
         slot_records.decode(b"slot-state:" + text.encode())
+
+
+def test_a_node_that_knows_only_database_0_finds_only_its_keys():
+    data = slot_records.encode(SlotRecord(doubt={5: [(0, b"a"), (2, b"b")]}))
+    assert data == b'slot-state:{"doubt":{"5":["a"]},"databases":{"2":{"doubt":{"5":["b"]}}}}'

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from starling.cluster.commands.arguments import check_flush_mode, integer
@@ -20,8 +20,10 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
+from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.resp.types import OK, Reply
@@ -129,7 +131,7 @@ def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
     slot = slot_number(slot_text)
     check_flush_mode(mode, SYNTAX)
     for database in ctx.server.databases:
-        keys = [] if slot in database.hidden_slots else database.slot_keys(slot, database.slot_count(slot))
+        keys = database.slot_keys(slot, _visible_count(database, slot))
         deleted = [key for key in keys if database.delete(key)]
         for key in deleted:
             ctx.changed(key, b"del", 1, database)
@@ -179,28 +181,43 @@ def _setslot_command(ctx: Context, slot: int, name: bytes, args: tuple[bytes, ..
     if name == b"importing":
         return SetSlotImporting(slot, node_id)
     if name == b"node":
-        return SetSlotNode(slot, node_id, _keys_left(ctx, slot))
+        return SetSlotNode(slot, node_id, _keys_left(ctx, slot, ctx.server.databases))
     raise CommandError(SETSLOT_MISUSE)
 
 
-def _visible_count(ctx: Context, slot: int) -> int:
+def _visible_count(database: Keyspace, slot: int) -> int:
     """Counts a slot's keys. Those that an atomic migration has yet to reveal or trim do not count."""
-    return 0 if slot in ctx.db.hidden_slots else ctx.db.slot_count(slot)
+    return 0 if slot in database.hidden_slots else database.slot_count(slot)
 
 
-def _keys_left(ctx: Context, slot: int) -> int:
-    return _visible_count(ctx, slot) + sum(1 for _ in _deleted_in_doubt(ctx, slot))
+def _keys_left(ctx: Context, slot: int, databases: Sequence[Keyspace]) -> int:
+    stored = sum([_visible_count(each, slot) for each in used_databases(databases)])
+    return stored + sum(1 for _ in _deleted_in_doubt(ctx, slot, databases))
 
 
-def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
+def _deleted_in_doubt(ctx: Context, slot: int, databases: Sequence[Keyspace]) -> Iterator[bytes]:
     """Yields the keys of a migrating or importing slot that are deleted here but may survive on the other
     node.
 
     An interrupted MIGRATE may have left a stale copy there. Such a key counts as still in the slot until
     another MIGRATE deletes the copy, so that the migration cannot finish and bring the key back.
     """
-    stored = ctx.db.stored
-    return (key for key in ctx.server.slot_state.in_doubt.of_open_slot(slot) if stored(key) is None)
+    if keys := ctx.server.slot_state.in_doubt.of_open_slot(slot):
+        for each in databases:
+            yield from (key for index, key in keys if index == each.index and each.stored(key) is None)
+
+
+def _listed_database(ctx: Context, slot: int) -> Keyspace:
+    """Returns the database whose keys COUNTKEYSINSLOT and GETKEYSINSLOT show.
+
+    A tool such as redis-cli hands a slot over as soon as database 0 has no keys left. So in an open slot,
+    database 0 then shows the keys of the next database that has any, and MIGRATE moves those too.
+    """
+    core, databases = core_of(ctx), ctx.server.databases
+    is_open = slot in core.migrating or slot in core.importing
+    if ctx.db.index or not is_open or _visible_count(ctx.db, slot) or not _keys_left(ctx, slot, databases):
+        return ctx.db
+    return next(each for each in databases if _keys_left(ctx, slot, [each]))
 
 
 @command(
@@ -224,7 +241,7 @@ def cluster_countkeysinslot(ctx: Context, slot_text: bytes) -> Reply:
     slot = integer(slot_text)
     if not 0 <= slot < SLOTS:
         raise CommandError("ERR Invalid slot")
-    return _keys_left(ctx, slot)
+    return _keys_left(ctx, slot, [_listed_database(ctx, slot)])
 
 
 @command(
@@ -242,6 +259,7 @@ def cluster_getkeysinslot(ctx: Context, slot_text: bytes, count_text: bytes) -> 
     slot, count = integer(slot_text), integer(count_text)
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError("ERR Invalid slot or number of keys")
-    deleted = list(islice(_deleted_in_doubt(ctx, slot), count))
-    stored = min(count - len(deleted), _visible_count(ctx, slot))
-    return [*deleted, *ctx.db.slot_keys(slot, stored)]
+    database = _listed_database(ctx, slot)
+    deleted = list(islice(_deleted_in_doubt(ctx, slot, [database]), count))
+    stored = min(count - len(deleted), _visible_count(database, slot))
+    return [*deleted, *database.slot_keys(slot, stored)]

@@ -8,8 +8,10 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.core import client_addresses
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Migration
+from starling.cluster.server.migration.partner import is_partner
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, Reply, Status
 
@@ -70,23 +72,27 @@ def migrate(
     timeout_ms = integer(timeout)
     target_database = integer(database)
     names = [key] if options.keys is None else options.keys
-    # Also migrate a deleted key if the target may hold a stale copy of it: the transfer deletes that copy.
-    in_doubt = (
-        ctx.server.slot_state.in_doubt.of_open_slot(key_slot(names[0])) if names and not options.copy else ()
-    )
-    present = tuple(
-        dict.fromkeys(name for name in names if ctx.db.peek(name) is not None or name in in_doubt)
-    )
+    target_host, target_port = _target(ctx, (host.decode("utf-8", "surrogateescape"), _port(port)))
+    source, core, slot = ctx.db, ctx.server.core, key_slot(names[0] if names else key)
+    present = _present(ctx, source, names, options)
+    is_in_database_0 = not (source.index or target_database or options.copy)
+    if not present and is_in_database_0 and core and is_partner(core, slot, target_host, target_port):
+        # These names may come from another database: see _listed_database() in cluster/slots.py. The caller
+        # cannot have compared the two copies of such a key, so its REPLACE does not count.
+        for source in ctx.server.databases[1:]:
+            if present := _present(ctx, source, names, options):
+                target_database, options.replace = source.index, False
+                break
     if not present:
         return Status(b"NOKEY")
     if ctx.server.runner.is_nested():
         raise CommandError("ERR MIGRATE is not allowed in transactions")
-    target_host, target_port = _target(ctx, (host.decode("utf-8", "surrogateescape"), _port(port)))
     ctx.server.host.migrate(
         ctx.session,
         Migration(
             host=target_host,
             port=target_port,
+            source_database=source.index,
             database=target_database,
             timeout_ms=timeout_ms if timeout_ms > 0 else DEFAULT_TIMEOUT_MS,
             keys=present,
@@ -97,6 +103,15 @@ def migrate(
         ),
     )
     return LATER
+
+
+def _present(ctx: Context, source: Keyspace, names: list[bytes], options: _Options) -> tuple[bytes, ...]:
+    """A deleted key counts if the target may hold a stale copy of it: the transfer deletes that copy."""
+    in_doubt = (
+        ctx.server.slot_state.in_doubt.of_open_slot(key_slot(names[0])) if names and not options.copy else ()
+    )
+    found = [name for name in names if source.peek(name) is not None or (source.index, name) in in_doubt]
+    return tuple(dict.fromkeys(found))
 
 
 def _target(ctx: Context, address: tuple[str, int]) -> tuple[str, int]:

@@ -169,9 +169,9 @@ def _is_stale_copy(ctx: Context, key: bytes) -> bool:
     An interrupted MIGRATE may have left a copy of the key on the importing node. That copy is stale if this
     node has since deleted the key, or certainly holds a newer value.
     """
-    in_doubt = ctx.server.slot_state.in_doubt
-    is_in_doubt = key in in_doubt.by_slot.get(key_slot(key), ())
-    return is_in_doubt and (ctx.db.peek(key) is None or in_doubt.may_replace(key))
+    in_doubt, name = ctx.server.slot_state.in_doubt, (ctx.db.index, key)
+    is_in_doubt = name in in_doubt.by_slot.get(key_slot(key), ())
+    return is_in_doubt and (ctx.db.peek(key) is None or in_doubt.may_replace(name))
 
 
 def _check_restore_token(ctx: Context, key: bytes, token: bytes) -> None:

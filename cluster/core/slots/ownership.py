@@ -474,9 +474,10 @@ class Slots:
             # An atomic migration decides by itself when the keys of its slots can go.
             kept = lost if becomes_replica else slots_of(slot_map.own_migrations.values(), RECORDED)
             dropped = tuple(slotset.to_slots(without(lost, kept | slot_map.uncovered)))
+            migrating = tuple(filter(slot_map.migrating.__contains__, dropped))
             if slot_map.migrating or slot_map.importing:
                 slot_map.marks.close(migrating=slotset.to_slots(lost), importing=slotset.to_slots(gained))
-            self._outbox.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped))
+            self._outbox.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped, migrating))
             if self._settings.write_acks:
                 # After a power loss this node must neither lack a slot that it gained nor claim one that it
                 # lost.

@@ -120,7 +120,7 @@ class Mover:
             chosen = chosen or choose_slots(slots, target.owned, move)
             # If nothing fits, the slots that were too large may have shrunk since they were measured.
             candidates = chosen or [slot for slot, size in slots.sizes.items() if size > move.max_bytes]
-            unmeasured = [slot for slot in candidates if slot not in measured and meter.may_have_keys(slot)]
+            unmeasured = [slot for slot in meter.with_keys(candidates) if slot not in measured]
             if not unmeasured:
                 return chosen or self._give_up(run.step, slots)
             total_bytes = 0

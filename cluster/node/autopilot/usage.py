@@ -14,7 +14,7 @@ The method depends on cluster-balance:
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.autopilot.slot_choice import ShardSlots, summarize
@@ -26,6 +26,7 @@ from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
+from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.usage import METRICS, Metric, Usage, Weights
@@ -238,7 +239,7 @@ class UsageMeter:
     # Sweeps
 
     def _sweeps(self) -> bool:
-        """Returns whether slots are measured. That serves only to move them, so database 0 is enough."""
+        """Returns whether slots are measured. That serves only to move them."""
         return self._server.is_sharded and (
             self._metric is Metric.MEMORY
             or (self._server.options.maxmemory > 0 and self._key_count() <= EXACT_KEYS_MAX)
@@ -266,10 +267,9 @@ class UsageMeter:
         started_ms, version, is_repeated = world.now_ms(), self._data_version(), not self._unswept
         growth_bytes = 0
         try:
-            for slot in slotset.to_slots(slots):
-                if self.may_have_keys(slot):
-                    before = self.sizes.get(slot, 0)
-                    growth_bytes += (yield from self.measure(slot)) - before
+            for slot in self.with_keys(slotset.to_slots(slots)):
+                before = self.sizes.get(slot, 0)
+                growth_bytes += (yield from self.measure(slot)) - before
         finally:
             self._is_sweeping = False
             now_ms = world.now_ms()
@@ -282,13 +282,16 @@ class UsageMeter:
             self._imported_bytes = 0
         self._summarize()
 
-    def may_have_keys(self, slot: int) -> bool:
-        """Returns whether a slot has keys, or had some when it was last measured."""
-        return slot in self.sizes or self._server.databases[0].slot_count(slot) > 0
+    def with_keys(self, slots: Iterable[int]) -> Iterator[int]:
+        """Yields those of the slots that have keys, or had some when they were last measured."""
+        count = slot_counter(self._server.databases)
+        return (slot for slot in slots if slot in self.sizes or count(slot))
 
     def measure(self, slot: int) -> Generator[None, None, int]:
         """Measures a slot in steps, updates `sizes`, and returns its bytes."""
-        size_bytes = yield from measure_slot(self._server.databases[0], slot)
+        size_bytes = 0
+        for database in used_databases(self._server.databases):
+            size_bytes += yield from measure_slot(database, slot)
         if size_bytes and slotset.contains(self._owned, slot):
             self.sizes[slot] = size_bytes
         else:

@@ -93,7 +93,7 @@ class CoreHost(FailureLog, Protocol):
 
     def role_changed(self, primary: tuple[str, int] | None) -> None: ...
 
-    def slots_dropped(self, slots: tuple[int, ...]) -> None: ...
+    def slots_dropped(self, slots: tuple[int, ...], migrating: tuple[int, ...]) -> None: ...
 
     def save_failed(self) -> None: ...
 
@@ -353,7 +353,7 @@ class CoreDriver:
 
     def _slots_changed(self, effect: SlotsChanged) -> None:
         if effect.dropped:
-            self._host.slots_dropped(effect.dropped)
+            self._host.slots_dropped(effect.dropped, effect.migrating)
 
     def _resolve(self, effect: Resolve) -> None:
         self._world.resolve(effect.name, lambda hosts: self._report(HostnameResolved(effect.node_id, hosts)))

@@ -206,9 +206,9 @@ class NodeCoreHost:
 
         self._engine.when_idle(run)
 
-    def slots_dropped(self, slots: tuple[int, ...]) -> None:
+    def slots_dropped(self, slots: tuple[int, ...], migrating: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost."""
-        self._engine.when_idle(lambda: self._stray_keys.drop(slots))
+        self._engine.when_idle(lambda: self._stray_keys.drop(slots, migrating))
 
     def _set_data_aside(self, old_id: str) -> None:
         """Moves the data files of this removed node out of the way, and reports the outcome to the core."""

@@ -81,9 +81,11 @@ def _add_cluster_state(server: Server, core: Core, state: NodeState) -> None:
     state.hidden_slots = [list(each) for each in slotset.to_ranges(hidden)]
     state.migrating = {str(slot): node_id for slot, node_id in core.migrating.items()}
     state.importing = {str(slot): node_id for slot, node_id in core.importing.items()}
-    state.in_doubt = [
-        key.decode("latin-1")
+    deleted = [
+        (index, key)
         for slot in core.migrating
-        for key in server.slot_state.in_doubt.of_open_slot(slot)
-        if server.databases[0].peek(key) is None
+        for index, key in server.slot_state.in_doubt.of_open_slot(slot)
+        if index < len(server.databases) and server.databases[index].peek(key) is None
     ]
+    state.in_doubt = [key.decode("latin-1") for _, key in deleted]
+    state.in_doubt_databases = [index for index, _ in deleted]

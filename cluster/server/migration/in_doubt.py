@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 
 from starling.cluster.core.core import Core
-from starling.protocol.slot_records import SlotRecord
+from starling.protocol.slot_records import DatabaseKey, SlotRecord
 
 KEYS_PER_RECORD = 1000
 
@@ -22,28 +22,28 @@ class InDoubtKeys:
     def __init__(self, core: Core | None, write: Callable[[SlotRecord], None]) -> None:
         self._core = core
         self._write = write
-        self.by_slot: dict[int, dict[bytes, None]] = {}
-        self.failed_here: set[bytes] = set()
+        self.by_slot: dict[int, dict[DatabaseKey, None]] = {}
+        self.failed_here: set[DatabaseKey] = set()
         """The keys that this node, since it became primary, has tried to MIGRATE without a clear answer. The
         importing node may hold a stale copy of such a key, but our value is known to be the newer one. Keys
         that might already have had a copy there are left out.
         """
 
-    def add(self, slot: int, keys: Iterable[bytes]) -> None:
+    def add(self, slot: int, keys: Iterable[DatabaseKey]) -> None:
         """Records that an interrupted MIGRATE may have left stale copies of these keys on the target."""
         known = self.by_slot.get(slot, {})
         new = [key for key in keys if key not in known]
         for start in range(0, len(new), KEYS_PER_RECORD):
             self._write(SlotRecord(doubt={slot: new[start : start + KEYS_PER_RECORD]}))
 
-    def resolve(self, slot: int, keys: Iterable[bytes]) -> None:
+    def resolve(self, slot: int, keys: Iterable[DatabaseKey]) -> None:
         """Records that the target no longer has stale copies of these keys."""
         known = self.by_slot.get(slot, {})
         old = [key for key in keys if key in known]
         for start in range(0, len(old), KEYS_PER_RECORD):
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
 
-    def may_replace(self, key: bytes) -> bool:
+    def may_replace(self, key: DatabaseKey) -> bool:
         """Returns whether our value of a key may overwrite the copy that an interrupted MIGRATE may have left
         on the importing node.
 
@@ -54,7 +54,7 @@ class InDoubtKeys:
         """
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks != 0)
 
-    def of_open_slot(self, slot: int) -> Collection[bytes]:
+    def of_open_slot(self, slot: int) -> Collection[DatabaseKey]:
         """Returns the slot's keys that an interrupted MIGRATE may have copied to another node. The result is
         empty unless this primary is migrating or importing the slot.
         """

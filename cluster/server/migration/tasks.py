@@ -129,7 +129,7 @@ class Migrator(Protocol):
     def start_import(self, slots: int, source_id: str, max_bandwidth: int = 0) -> MigrationTask:
         """Starts moving slots of another primary to this node."""
 
-    def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
+    def is_redirected(self, session: Session, keys: list[tuple[int, bytes]]) -> bool | None:
         """Returns whether the source of an IMPORTING slot sends requests for these keys here, or None if the
         request must be postponed until that is known.
         """

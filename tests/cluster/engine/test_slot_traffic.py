@@ -30,7 +30,7 @@ def test_an_observer_gets_the_writes_of_each_request_together():
     local.engine.observe_writes(seen.append)
     local.call("PUBLISH", "channel", "message")
     local.call("EVAL", "redis.set_repl(0) redis.call('SET', 'a', 1) redis.call('DEL', 'a')", 0)
-    assert seen == [[[b"SET", b"a", b"1"], [b"DEL", b"a"]]]
+    assert seen == [[(0, [b"SET", b"a", b"1"]), (0, [b"DEL", b"a"])]]
     assert local.written == [[b"PUBLISH", b"channel", b"message"]]
     local.engine.observe_writes(None)
     local.call("SET", "a", 1)

@@ -38,7 +38,7 @@ def test_keys_of_an_unassigned_slot_are_dropped_once_they_are_set_aside() -> Non
     for name in (b"{a}1", b"{a}2", b"b"):
         assert raw.send(encode_command([b"SET", name, b"x"])) == b"+OK\r\n"
     raw.send(b"CLUSTER DELSLOTS %d\r\n" % key_slot(b"a"))
-    single.node.cluster.core_host.slots_dropped((key_slot(b"a"),))
+    single.node.cluster.core_host.slots_dropped((key_slot(b"a"),), ())
     single.simulation.run_for(2000)
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 

@@ -128,7 +128,7 @@ def test_no_job_copies_a_large_key(kind):
         "rewrite": partial(rewrite, [database]),
         "check": partial(DataSummary([database], {}, 0).listing, range(BUCKETS)),
         "migrate": partial(
-            snapshot_frames, database, [key_slot(b"k")], frame_bytes=1 << 16, measures_all=True, count=int
+            snapshot_frames, [database], [key_slot(b"k")], frame_bytes=1 << 16, measures_all=True, count=int
         ),
     }
     rdb, aof = b"".join(writers["save"]()), b"".join(writers["rewrite"]())

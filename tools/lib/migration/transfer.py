@@ -113,7 +113,8 @@ class Transfer:
             and (slot not in target.slots or self._emptied_at.get(slot, source.id) == source.id)
         ]
         # A migrating slot gets no new keys at the source, so this list of databases stays complete.
-        for database in databases(self._cluster.client(source)):
+        # Database 0 comes last: once it is empty, Starling lists the keys of the others there.
+        for database in reversed(databases(self._cluster.client(source))):
             self._drain(database, held, source, target)
         blocked = {conflict.slot for conflict in self.conflicts.values()}
         if empty := [slot for slot in slots if slot not in blocked]:
@@ -151,10 +152,11 @@ class Transfer:
             # A few large slots also keep all connections busy.
             count = self._batch * max(self._connections // len(slots), 1)
             requests = [("CLUSTER", "GETKEYSINSLOT", slot, count + len(self.conflicts)) for slot in slots]
+            blocked = {key for index, key in self.conflicts if database in (0, index)}
             found = {
                 slot: keys
                 for slot, listed in zip(slots, checked(in_database(client, database, requests)), strict=True)
-                if (keys := [key for key in listed if (database, key) not in self.conflicts][:count])
+                if (keys := [key for key in listed if key not in blocked][:count])
             }
             slots = list(found)
             batches = [

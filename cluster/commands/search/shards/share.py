@@ -138,7 +138,8 @@ class Share:
                 self._moving.append([slot, target_id.encode(), keys])
                 if index is None:
                     continue
-                unsure = chain(server.slot_state.in_doubt.by_slot.get(slot, ()), server.in_transfer)
+                in_doubt = server.slot_state.in_doubt.by_slot.get(slot, ())
+                unsure = chain([key for database, key in in_doubt if not database], server.in_transfer)
                 keys += [key for key in unsure if key_slot(key) == slot]
                 if self._database.slot_count(slot) > _LISTED_KEYS_MAX:
                     self._leaving.append((keys, self._ids_in(index, 1 << slot).copy()))

@@ -103,5 +103,5 @@ def evictable_share(server: Server) -> float:
 
 
 def index_bytes_per_key(server: Server) -> int:
-    """Estimates what the search indexes of a migration's target will need for each key of this node."""
+    """Estimates what the search indexes of a migration's target will need for each key in database 0."""
     return server.search.totals().memory_bytes // max(len(server.databases[0]), 1)

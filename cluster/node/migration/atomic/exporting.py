@@ -13,6 +13,7 @@ from functools import partial
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_commands import HoldSlots, StartExport
+from starling.cluster.engine.propagate import Write
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.admission import index_bytes_per_key
@@ -23,11 +24,12 @@ from starling.cluster.node.persistence.child_progress import ChildProgress
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import Child
+from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.cluster.session.session import Kind
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
-from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
+from starling.protocol.migration_frames import Frame, FrameKind, FrameReader, select_command
 from starling.protocol.resp.primitives import encode_command
 
 UNAPPLIED_BYTES_MAX = 4 << 20
@@ -46,6 +48,20 @@ SAVES_MAX = 3
 RETRY_MS = 50
 RETRIES_MS_MAX = 30_000
 TOKEN_BYTES = 20
+
+
+def _encode(writes: list[Write]) -> bytes:
+    """Encodes the writes of one request so that they begin and end in database 0, as a frame must."""
+    commands, selected = [], 0
+    for database, argv in writes:
+        if database != selected:
+            commands.append(select_command(selected := database))
+        commands.append(argv)
+    if len(writes) > 1:
+        commands = [[b"MULTI"], *commands, [b"EXEC"]]
+    if selected:
+        commands.append(select_command(0))
+    return b"".join(map(encode_command, commands))
 
 
 class ExportJob(Job):
@@ -170,14 +186,15 @@ class ExportJob(Job):
     # The snapshot
 
     def _take_snapshot(self) -> None:
-        database = self._server.databases[0]
-        slots = list(filter(database.slot_count, slotset.to_slots(self.task.slots)))
-        self.task.total_keys = sum(map(database.slot_count, slots))
+        databases = used_databases(self._server.databases)
+        count = slot_counter(databases)
+        slots = list(filter(count, slotset.to_slots(self.task.slots)))
+        self.task.total_keys = sum(map(count, slots))
         self._progress = ChildProgress(self._world, self.task.total_keys, self._options.rdb_key_save_delay)
         self._frame_bytes = min(each.frame_bytes() for each in self._bandwidths)
         produce = partial(
             snapshot_frames,
-            database,
+            databases,
             slots,
             frame_bytes=self._frame_bytes,
             measures_all=self._target_has_limit,
@@ -244,19 +261,17 @@ class ExportJob(Job):
 
     # The stream of writes
 
-    def add_writes(self, commands: list[list[bytes]]) -> None:
+    def add_writes(self, writes: list[Write]) -> None:
         """Buffers the commands with which one request has changed the slots."""
         if self._progress is None or self._is_stopped:
             return
         if self.task.state not in (TaskState.SNAPSHOT, TaskState.STREAMING):
             # Expiry goes on during the hand-over, and the target expires the same keys itself. Anything
             # else comes from custom code that writes to keys that it has not declared.
-            if any(argv[0] not in (b"DEL", b"UNLINK", b"HDEL") for argv in commands):
+            if any(argv[0] not in (b"DEL", b"UNLINK", b"HDEL") for _, argv in writes):
                 self.abort("A command wrote to an undeclared key during the hand-over")
             return
-        data = b"".join(
-            map(encode_command, commands if len(commands) == 1 else [[b"MULTI"], *commands, [b"EXEC"]])
-        )
+        data = _encode(writes)
         if self._writes and len(self._writes[-1]) < self._frame_bytes:
             self._writes[-1] += data
         else:

@@ -14,7 +14,8 @@ replica does, so an ACL user that may replicate needs no further permission.
 `BUFFER` offers to hold that many unapplied bytes.
 `SAVING` means that the target has yet to do what a SAVE frame has asked. The target's replicas report on that
 with `REPLCONF slot-migration UNSAVED <number>` (saving.py). The target of a key-by-key migration sends
-`REPLCONF slot-migration MISSING <target id> <key> ...` to check a client's redirect (late_asking.py).
+`REPLCONF slot-migration MISSING <target id> <key> ...` to check a client's redirect (late_asking.py). If a
+key is outside database 0, it sends `MISSING-IN <target id> <database> <key> <database> <key> ...` instead.
 
 Any client with that permission can send these requests, so they are not trusted. Each node dials the other at
 the address that it knows from the cluster bus. The token thus reaches only the real target, and the target
@@ -32,10 +33,12 @@ from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.slot_records import DatabaseKey
 
 OPTION: Final = b"slot-migration"
 REQUEST, OFFER, PULL, ACK, ABORT = b"REQUEST", b"OFFER", b"PULL", b"ACK", b"ABORT"
 SAVING, UNSAVED, MISSING, BUFFER = b"SAVING", b"UNSAVED", b"MISSING", b"BUFFER"
+MISSING_IN: Final = b"MISSING-IN"
 REASON_BYTES_MAX: Final = 512
 _LINE_BYTES_MAX: Final = 4096
 _ID_CHARACTERS: Final = 40
@@ -49,6 +52,19 @@ def is_request(argv: list[bytes]) -> bool:
 
 def unsaved_report(number: int) -> bytes:
     return encode_command([b"REPLCONF", OPTION, UNSAVED, b"%d" % number])
+
+
+def missing_request(target_id: str, keys: list[DatabaseKey]) -> list[bytes]:
+    if not any(database for database, _ in keys):
+        return [MISSING, target_id.encode(), *(key for _, key in keys)]
+    return [MISSING_IN, target_id.encode(), *(arg for index, key in keys for arg in (b"%d" % index, key))]
+
+
+def parse_missing(name: bytes, args: list[bytes]) -> list[DatabaseKey]:
+    """Parses the keys of a missing_request(). Raises ValueError."""
+    if name == MISSING:
+        return [(0, key) for key in args]
+    return list(zip(map(parse_count, args[::2]), args[1::2], strict=True))
 
 
 def encode_slots(slots: int) -> bytes:

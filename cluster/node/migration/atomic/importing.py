@@ -5,6 +5,7 @@ its replicas and its AOF.
 from __future__ import annotations
 
 from collections import deque
+from itertools import product
 from typing import NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
@@ -25,6 +26,7 @@ from starling.cluster.node.migration.atomic.writer import ImportWriter
 from starling.cluster.node.migration.saving import ImportSaver
 from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
@@ -145,10 +147,9 @@ class ImportJob(Job):
         self._server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._listener.job_started(self)
         self._hooks.after_requests()  # This hides the slots here and, through the stream, on the replicas.
-        database = self._server.databases[0]
-        for slot in slotset.to_slots(task.slots):
+        for database, slot in product(used_databases(self._server.databases), slotset.to_slots(task.slots)):
             while database.slot_count(slot) and not self._is_stopped:
-                delete_keys(self._server, slot)
+                delete_keys(self._server, database, slot)
         self._answer_caller("")
 
     # The data

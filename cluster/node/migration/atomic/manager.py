@@ -40,6 +40,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import SYNTAX
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
+from starling.protocol.slot_records import DatabaseKey
 
 UNVERIFIED_JOBS_MAX = 256
 """The most handshakes that requests from outside may have started, each of which opens a connection."""
@@ -120,11 +121,13 @@ class Migrations:
     def has_saved(self, save_id: int) -> bool:
         return self.saver.is_saved(save_id)
 
-    def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
+    def is_redirected(self, session: Session, keys: list[DatabaseKey]) -> bool | None:
         return self._late_asking.is_redirected(session, keys)
 
-    def _ask_source(self, source: Peer, keys: list[bytes], done: Callable[[str], None]) -> Callable[[], None]:
-        request = [handshake.MISSING, self._core.me.node_id.encode(), *keys]
+    def _ask_source(
+        self, source: Peer, keys: list[DatabaseKey], done: Callable[[str], None]
+    ) -> Callable[[], None]:
+        request = handshake.missing_request(self._core.me.node_id, keys)
         return handshake.PeerConnection(self._world, self._server, source, request, done).close
 
     def cancel(self, migration_id: str) -> bool:
@@ -233,8 +236,9 @@ class Migrations:
         ):
             return ErrorReply(b"ERR REPLCONF slot-migration is not allowed in this context")
         try:
-            if argv[2] == handshake.MISSING and len(argv) > 4:
-                return self._late_asking.answer(session, handshake.parse_id(argv[3]), argv[4:])
+            if argv[2] in (handshake.MISSING, handshake.MISSING_IN) and len(argv) > 4:
+                keys = handshake.parse_missing(argv[2], argv[4:])
+                return self._late_asking.answer(session, handshake.parse_id(argv[3]), keys)
             return self._dispatch(connection, argv[2], handshake.parse_id(argv[3]), argv[4:])
         except ValueError:
             return ErrorReply(SYNTAX.encode())

@@ -18,7 +18,7 @@ from starling.cluster.store.large_writes import is_large
 from starling.cluster.store.rewrite import commands_for
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value
-from starling.protocol.migration_frames import Frame, FrameKind
+from starling.protocol.migration_frames import Frame, FrameKind, select_command
 from starling.protocol.rdb.records import RDB_VERSION
 from starling.protocol.resp.primitives import encode_command
 
@@ -34,7 +34,7 @@ _Piece = tuple[list[bytes], int]
 
 
 def snapshot_frames(
-    database: Keyspace,
+    databases: Sequence[Keyspace],
     slots: Sequence[int],
     *,
     frame_bytes: int,
@@ -42,27 +42,40 @@ def snapshot_frames(
     count: Callable[[int], None],
     index_bytes_per_key: int = 0,
 ) -> Iterator[bytes]:
-    """Yields the encoded frames of a snapshot of the non-empty `slots`.
+    """Yields the encoded frames of a snapshot of `slots`.
 
     A frame has about `frame_bytes` bytes. The memory use in the first frame is based on every key if
     `measures_all` is set, and otherwise on a sample. `count` is called with the number of keys in each frame.
     """
-    total_keys = sum(map(database.slot_count, slots))
-    size_bytes = _memory_bytes(database, slots, measures_all) + total_keys * index_bytes_per_key
+    parts = [(each, filled) for each in databases if (filled := list(filter(each.slot_count, slots)))]
+    total_keys = size_bytes = 0
+    for database, filled in parts:
+        keys = sum(map(database.slot_count, filled))
+        total_keys += keys
+        size_bytes += _memory_bytes(database, filled, measures_all)
+        size_bytes += 0 if database.index else keys * index_bytes_per_key
     yield Frame(FrameKind.SIZE, b"%d" % size_bytes, total_keys).encode()
+    for database, filled in parts:
+        first, last = (encode_command(select_command(each)) for each in (database.index, 0))
+        for commands, keys in _batches(database, filled, frame_bytes):
+            payload = first + commands + last if database.index else commands
+            yield Frame(FrameKind.COMMANDS, payload, keys).encode()
+            count(keys)
+    yield Frame(FrameKind.SNAPSHOT_END).encode()
+
+
+def _batches(database: Keyspace, slots: Sequence[int], frame_bytes: int) -> Iterator[tuple[bytes, int]]:
+    """Yields the encoded commands of each frame, and the number of keys that they complete."""
     out, keys = bytearray(), 0
     for slot in slots:
         for argv, completed in _slot_pieces(database, slot, frame_bytes):
             out += encode_command(argv)
             keys += completed
             if len(out) >= frame_bytes:
-                yield Frame(FrameKind.COMMANDS, bytes(out), keys).encode()
-                count(keys)
+                yield bytes(out), keys
                 out, keys = bytearray(), 0
     if out:
-        yield Frame(FrameKind.COMMANDS, bytes(out), keys).encode()
-        count(keys)
-    yield Frame(FrameKind.SNAPSHOT_END).encode()
+        yield bytes(out), keys
 
 
 def _memory_bytes(database: Keyspace, slots: Sequence[int], measures_all: bool) -> int:

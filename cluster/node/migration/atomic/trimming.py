@@ -5,27 +5,29 @@ after a failure. The replicas and the AOF get DEL commands.
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
+from itertools import product
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_commands import SlotsTrimmed
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
+from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
+from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.primitives import encode_command
 
 KEYS_PER_STEP = 500
 
 
-def delete_keys(server: Server, slot: int) -> int:
+def delete_keys(server: Server, database: Keyspace, slot: int) -> int:
     """Deletes as many keys of a non-empty slot as one short step can, and returns their number."""
-    database = server.databases[0]
     count = database.slot_count(slot)
     if server.replication.feeds_anyone() or server.aof_buffer.is_open:
         keys = database.slot_keys(slot, KEYS_PER_STEP)
         command = encode_command([b"DEL", *keys])
-        server.replication.feed(command, 0)
-        server.aof_buffer.feed(command, 0)
+        server.replication.feed(command, database.index)
+        server.aof_buffer.feed(command, database.index)
         if len(keys) < count:
             for key in keys:
                 database.discard(key)
@@ -86,16 +88,16 @@ class Trimmer:
     def _trim(self, migration_id: str) -> Generator[None, None, bool]:
         """Returns whether the slots are empty. If not, the cron starts the job again."""
         server = self._server
-        count = server.databases[0].slot_count
+        count = slot_counter(server.databases)
         slots = self._slots(migration_id)
         if slots is None:
             return False
         filled = list(filter(count, slotset.to_slots(slots)))
         self._keys = sum(map(count, filled))
         step_end = KEYS_PER_STEP
-        for slot in filled:
-            while count(slot):
-                self._trimmed += delete_keys(server, slot)
+        for database, slot in product(used_databases(server.databases), filled):
+            while database.slot_count(slot):
+                self._trimmed += delete_keys(server, database, slot)
                 if self._trimmed >= step_end:
                     step_end = self._trimmed + KEYS_PER_STEP
                     yield

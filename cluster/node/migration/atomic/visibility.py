@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 from starling.cluster.core.core import Core
 from starling.cluster.node.migration.atomic.trimming import delete_keys
+from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
 from starling.cluster.session.tracking import INVALIDATED_KEYS_MAX
 from starling.protocol.gossip import slotset
@@ -17,9 +20,13 @@ class Visibility:
         self._server = server
         self._core = core
         self._hidden = 0
+        # With one set for all, a database needs no update while it is unused.
+        self._hidden_slots = server.databases[0].hidden_slots
+        for database in server.databases:
+            database.hidden_slots = self._hidden_slots
 
     def update(self) -> None:
-        hidden, database = self._core.slot_map.hidden_slots, self._server.databases[0]
+        hidden = self._core.slot_map.hidden_slots
         if hidden == self._hidden:
             return
         added, removed = slotset.without(hidden, self._hidden), slotset.without(self._hidden, hidden)
@@ -27,13 +34,14 @@ class Visibility:
         for migration in self._core.slot_map.migrations.values():
             if migration.is_export and migration.slots & added:
                 self._keys_left(set(slotset.to_slots(migration.slots & added)))
-        for slot in slotset.to_slots(added):
+        databases = used_databases(self._server.databases) or self._server.databases[:1]
+        for database, slot in product(databases, slotset.to_slots(added)):
             database.hide_slot(slot)
         # CLUSTER RESET ends all migrations, so nothing would trim their keys later.
         was_reset = not (self._core.members.others or self._core.me.owned or self._server.loading)
-        for slot in slotset.to_slots(removed):
+        for database, slot in product(databases, slotset.to_slots(removed)):
             while was_reset and database.slot_count(slot):
-                delete_keys(self._server, slot)
+                delete_keys(self._server, database, slot)
             database.reveal_slot(slot)
 
     def _keys_left(self, slots: set[int]) -> None:
@@ -44,15 +52,15 @@ class Visibility:
         for db_key in server.watches.sessions:
             if key_slot(db_key[1]) in slots:
                 server.watches.touch(db_key)
-        tracking, database = server.tracking, server.databases[0]
+        tracking, count = server.tracking, slot_counter(server.databases)
         if not tracking.clients:
             return
-        broadcast = list(filter(database.slot_count, sorted(slots))) if tracking.prefix_count else []
-        if tracking.key_count + sum(map(database.slot_count, broadcast)) > INVALIDATED_KEYS_MAX:
+        broadcast = list(filter(count, sorted(slots))) if tracking.prefix_count else []
+        if tracking.key_count + sum(map(count, broadcast)) > INVALIDATED_KEYS_MAX:
             tracking.flushed()
             return
         keys = [key for key in tracking.tracked_keys() if key_slot(key) in slots]
-        for slot in broadcast:
+        for database, slot in product(used_databases(server.databases), broadcast):
             keys += database.slot_keys(slot, database.slot_count(slot))
         for key in keys:
             tracking.changed(key, None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.propagate import Write
 from starling.cluster.node.migration.atomic.exporting import ExportJob
 from starling.cluster.node.migration.atomic.job import Job
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
@@ -30,18 +31,18 @@ class WriteRouter:
             if not self._jobs:
                 self._engine.observe_writes(None)
 
-    def _route(self, commands: list[list[bytes]]) -> None:
+    def _route(self, commands: list[Write]) -> None:
         """Takes the commands of one request. Those of one migration stay together as a transaction."""
-        routed: dict[Job, list[list[bytes]]] = {}
+        routed: dict[Job, list[Write]] = {}
         try:
-            for argv in commands:
+            for database, argv in commands:
                 slot = self._engine.slot_of(argv)
                 if slot == NO_KEYS:
                     self._without_keys(argv)
                 elif slot == SEVERAL_SLOTS:
                     self._across_slots(argv)
                 elif (job := self._by_slot.get(slot)) is not None:
-                    routed.setdefault(job, []).append(argv)
+                    routed.setdefault(job, []).append((database, argv))
             for job, writes in routed.items():
                 if isinstance(job, ExportJob):
                     job.add_writes(writes)

@@ -10,6 +10,7 @@ from starling.cluster.server.index_definitions import adopt, is_wanted
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.migration_frames import select_command
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import Limits, ProtocolError, RequestReader
 from starling.protocol.resp.types import ErrorReply
@@ -33,25 +34,27 @@ class ImportWriter:
         server = self._server
         session = Session(0, "", "", lambda _: None, lambda: None, 0, kind=Kind.PRIMARY, user="(superuser)")
         session.context = Context(server, session)
-        database, run = server.databases[0], self._engine.executor.call_from_file
+        databases, run = server.databases, self._engine.executor.call_from_file
         # Only the source decides when these keys expire, or a later write would find a key missing.
-        deletes_expired = database.deletes_expired
-        database.hides_expired = database.deletes_expired = False
+        deletes_expired = databases[0].deletes_expired
+        for database in databases:
+            database.hides_expired = database.deletes_expired = False
         applied = 0
         try:
             for argv in commands:
                 if argv[0] != _MULTI and argv[0] != _EXEC and type(reply := run(session, argv)) is ErrorReply:
-                    raise CommandRefused(
-                        f"The target could not apply {parse_reason(argv[0] + b': ' + reply)}"
-                    )
+                    raise CommandRefused(_why_failed(argv, reply))
                 applied += 1
         finally:
-            database.hides_expired, database.deletes_expired = True, deletes_expired
+            for database in databases:
+                database.hides_expired, database.deletes_expired = True, deletes_expired
             session.detach()
             if applied < len(commands):
                 # The clean-up deletes the keys that exist here, so the replicas must have the same ones.
                 done = (argv for argv in commands[:applied] if argv[0] not in (_MULTI, _EXEC))
                 data = b"".join(map(encode_command, done))
+            if session.database:  # The next write in the stream and the AOF counts on database 0.
+                data += encode_command(select_command(0))
             self._propagate(data)
 
     def load_library(self, code: bytes) -> None:
@@ -79,6 +82,12 @@ class ImportWriter:
             # Like a client's write, these must not be missing from the middle of the stream or the AOF.
             self._server.host.crash(1)
             raise
+
+
+def _why_failed(argv: list[bytes], reply: ErrorReply) -> str:
+    if argv[0] == b"SELECT":
+        return f"The target lacks database {parse_reason(argv[-1])}; raise its cluster-databases"
+    return f"The target could not apply {parse_reason(argv[0] + b': ' + reply)}"
 
 
 def _parse(data: bytes) -> list[list[bytes]]:

@@ -20,14 +20,15 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
+from starling.protocol.slot_records import DatabaseKey
 
-AskSource = Callable[[Peer, list[bytes], Callable[[str], None]], Callable[[], None]]
+AskSource = Callable[[Peer, list[DatabaseKey], Callable[[str], None]], Callable[[], None]]
 """Sends keys to a source's answer(), and passes the error text to a callback. The result cancels that."""
 
 
 @dataclass(slots=True)
 class _Query:
-    keys: list[bytes]
+    keys: list[DatabaseKey]
     import_count: int
     deadline_ms: int
     cancel: Callable[[], None]
@@ -45,9 +46,9 @@ class LateAsking:
         self._ask = ask
         self._queries: dict[Session, _Query] = {}
 
-    def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
+    def is_redirected(self, session: Session, keys: list[DatabaseKey]) -> bool | None:
         """Implements Migrator.is_redirected()."""
-        slot = key_slot(keys[0])
+        slot = key_slot(keys[0][1])
         source, count = self._core.owners[slot], self._server.slot_state.import_counts[slot]
         if source is None or source is self._core.me or self._core.slot_map.is_restoring(slot):
             return True
@@ -79,14 +80,15 @@ class LateAsking:
             elif query.is_redirected is None and self._world.now_ms() > query.deadline_ms:
                 self._answered(session, "")
 
-    def answer(self, session: Session, target_id: str, keys: list[bytes]) -> ErrorReply:
+    def answer(self, session: Session, target_id: str, keys: list[DatabaseKey]) -> ErrorReply:
         """Replies ASK if this source redirects requests for all these keys to the target."""
-        slot, peek = key_slot(keys[0]), self._server.databases[0].peek
+        slot, databases = key_slot(keys[0][1]), self._server.databases
         in_doubt = self._server.slot_state.in_doubt.of_open_slot(slot)
         is_open = (
             self._core.is_ok and not self._server.loading and self._core.migrating.get(slot) == target_id
         )
-        if not is_open or any(peek(key) is not None or key in in_doubt for key in keys):
+        stored = (databases[index].peek(key) for index, key in keys if index < len(databases))
+        if not is_open or any(entry is not None for entry in stored) or any(key in in_doubt for key in keys):
             return ErrorReply(b"TRYAGAIN This node does not redirect these keys")
         # Like a client's redirect, this one is held until our replicas have deleted the keys.
         redirect = session.rejection = ErrorReply(b"ASK %d" % slot)

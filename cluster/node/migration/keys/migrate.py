@@ -22,7 +22,6 @@ served.
 from __future__ import annotations
 
 from functools import partial
-from ipaddress import ip_address
 from typing import Final, Protocol
 
 import hiredis
@@ -33,6 +32,7 @@ from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.host import Migration
+from starling.cluster.server.migration.partner import is_partner
 from starling.cluster.server.migration.restore_tokens import RETURNING, TOKEN_OPTION, restore_token
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -126,7 +126,7 @@ class Transfer:
         self._host = transfers.host
         self._session = session
         self._request = request
-        self._database = self._host.server.databases[session.database]
+        self._database = self._host.server.databases[request.source_database]
         self._target: TargetConnection
         self._is_reused = False
         self._payload_bytes = 0
@@ -238,7 +238,7 @@ class Transfer:
             out += encode_command([b"SELECT", b"%d" % request.database])
             self._awaited.append(None)
         for key in request.keys:
-            command = self._restore(key, key in in_doubt)
+            command = self._restore(key, (request.source_database, key) in in_doubt)
             if command:
                 out += command
                 self._awaited.append(key)
@@ -286,7 +286,8 @@ class Transfer:
         version = versions.REDIS_7_0 if version is None else version
         payload = dump.dump(entry.value, compress=self._host.options.rdbcompression, version=version)
         name = b"RESTORE-ASKING" if self._host.server.is_sharded else b"RESTORE"
-        is_newer = is_in_doubt and self._host.server.slot_state.in_doubt.may_replace(key)
+        in_doubt = self._host.server.slot_state.in_doubt
+        is_newer = is_in_doubt and in_doubt.may_replace((self._database.index, key))
         replace = [b"REPLACE"] if self._request.replace or is_newer else []
         return encode_command([name, key, b"%d" % ttl_ms, payload, *replace, *self._token_args])
 
@@ -397,8 +398,9 @@ class Transfer:
             self._transfers.failed += 1
             in_doubt = self._host.server.slot_state.in_doubt
             known = in_doubt.by_slot.get(self._slot, ())
-            in_doubt.failed_here.update([key for key in unclear if key not in known])
-            in_doubt.add(self._slot, unclear)
+            names = [(self._database.index, key) for key in unclear]
+            in_doubt.failed_here.update([name for name in names if name not in known])
+            in_doubt.add(self._slot, names)
 
     def _end(self, *, keeps_link: bool) -> None:
         if self._is_over:
@@ -440,7 +442,7 @@ class Transfer:
         server = self._host.server
         # Clear the in-doubt state before the DEL: a replica that received only the DEL would treat the
         # target's key as a stale copy.
-        server.slot_state.in_doubt.resolve(self._slot, self._moved)
+        server.slot_state.in_doubt.resolve(self._slot, [(database.index, key) for key in self._moved])
         deleted = [key for key in self._moved if database.delete(key)]
         if deleted:
             server.dirty += len(deleted)
@@ -506,12 +508,7 @@ class Transfers:
         other node in the migration of `slot`.
         """
         core = self.host.server.core
-        if core is None:
-            return []
-        peer = core.members.get(core.migrating.get(slot) or core.importing.get(slot, ""))
-        if peer is None:
-            return []
-        if request.port not in (peer.port, peer.tls_port) or _are_different(request.host, peer.host):
+        if core is None or not is_partner(core, slot, request.host, request.port):
             return []
         if slot in core.migrating:
             return [TOKEN_OPTION, restore_token(core, self._incarnation, self.failed)]
@@ -576,18 +573,3 @@ class Transfers:
         waits += [target.idle_since_ms + IDLE_MS_MAX for target in self._cached]
         if waits:
             self._wake_by(min(waits))
-
-
-def _are_different(host: str, other: str) -> bool:
-    """Whether two host strings certainly denote different machines.
-
-    A host name or a loopback address may be an alias for the same machine. The result is therefore False if
-    one of the strings is a host name, or if `host` is a loopback address.
-    """
-    if host == other:
-        return False
-    try:
-        addresses = ip_address(host), ip_address(other)
-    except ValueError:
-        return False
-    return addresses[0] != addresses[1] and not addresses[0].is_loopback

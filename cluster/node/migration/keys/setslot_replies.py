@@ -71,9 +71,10 @@ class OpenSlots:
         if self._has_new_role:
             self._has_new_role = False
             # A MIGRATE of any of these keys may have been in flight at the failover or crash.
-            database = self._server.databases[0]
-            for slot in core.migrating:
-                state.in_doubt.add(slot, database.slot_keys(slot, database.slot_count(slot)))
+            for database in self._server.databases:
+                for slot in core.migrating:
+                    keys = database.slot_keys(slot, database.slot_count(slot))
+                    state.in_doubt.add(slot, [(database.index, key) for key in keys])
 
     def _expire_doubts(self) -> None:
         """Expires the record of keys that a failed MIGRATE may have copied to its target.

@@ -6,12 +6,14 @@ with its keys still here, they are first set aside in a snapshot.
 from __future__ import annotations
 
 from functools import partial
+from itertools import product
 
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapshots
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
+from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
 from starling.protocol.archiving import MOVED_DEL
 from starling.protocol.gossip import slotset
@@ -57,10 +59,10 @@ class StrayKeys:
         """
         core = self._server.core
         if core is not None and self._server.is_sharded:
-            owned = filter(core.owners.id_of, self._server.databases[0].filled_slots())
+            owned = filter(core.owners.id_of, self._server.filled_slots())
             core.execute(self._world.now_ms(), KeysLoaded(tuple(owned)))
 
-    def drop(self, slots: tuple[int, ...]) -> None:
+    def drop(self, slots: tuple[int, ...], migrating: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost, and propagates the deletion.
 
         Deletion waits until no such slot has been lost for GRACE_MS, so that one snapshot covers them all.
@@ -69,11 +71,14 @@ class StrayKeys:
         core = self._server.core
         if core is None or not self._server.is_sharded:
             return
-        filled = list(filter(self._server.databases[0].slot_count, slots))
+        filled = list(filter(slot_counter(self._server.databases), slots))
         if not filled:
             return
         wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
-        core.execute(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
+        # A tool that knows only database 0 may have ended a migration too early.
+        unmoved = set(filter(slot_counter(self._server.databases[1:]), migrating))
+        kept = tuple(slot for slot in filled if wanted(slot) or slot in unmoved)
+        core.execute(self._world.now_ms(), KeysLoaded(kept))
         self._drop_later(filled, GRACE_MS)
 
     def orphaned(self, migrated: int) -> None:
@@ -95,7 +100,7 @@ class StrayKeys:
             return []
         # An atomic migration trims its own slots, and may have started to import one again.
         wanted = core.me.owned | core.slot_map.migration_slots
-        filled = filter(self._server.databases[0].slot_count, slots)
+        filled = filter(slot_counter(self._server.databases), slots)
         return [slot for slot in filled if not slotset.contains(wanted, slot)]
 
     def _save_lost(self) -> None:
@@ -124,13 +129,13 @@ class StrayKeys:
 
     def _delete(self, slots: list[int]) -> None:
         server = self._server
-        database = server.databases[0]
-        for slot in slots:
-            count = database.slot_count(slot)
+        for slot, database in product(slots, used_databases(server.databases)):
+            if not (count := database.slot_count(slot)):
+                continue
             self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which this node no longer owns")
             if server.replication.feeds_anyone() or server.aof_buffer.is_open:
                 keys = database.slot_keys(slot, count)
                 for start in range(0, count, _DROP_BATCH):
-                    self._engine.propagate(0, [MOVED_DEL, *keys[start : start + _DROP_BATCH]])
+                    self._engine.propagate(database.index, [MOVED_DEL, *keys[start : start + _DROP_BATCH]])
             database.drop_slot(slot)
             server.dirty += count

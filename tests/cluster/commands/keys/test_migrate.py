@@ -33,6 +33,7 @@ def migration(**changes: object) -> Migration:
         "timeout_ms": 1000,
         "keys": (b"k",),
         "copy": False,
+        "source_database": 0,
         "replace": False,
         "user": None,
         "password": None,

@@ -47,7 +47,7 @@ def test_keys_that_are_written_meanwhile_stay_on_replicas_too(node):
     node.other.call("HSET", "new", "n", 1)
     assert node.finish() == b"+OK\r\n"
     replica = EngineHarness()
-    for command in node.written:
+    for _, command in node.written:
         replica.call(*command)
     for each in (node.other, replica):
         assert sorted(run(each, "KEYS *")) == [first, second, b"new"]

@@ -86,7 +86,7 @@ class Script:
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         self.events.append(("role", primary))
 
-    def slots_dropped(self, slots: tuple[int, ...]) -> None:
+    def slots_dropped(self, slots: tuple[int, ...], _migrating: tuple[int, ...]) -> None:
         self.events.append(("dropped", slots))
 
     def save_failed(self) -> None:

@@ -105,7 +105,7 @@ def test_a_point_lists_open_slots():
     cluster.write()
     assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", source_id) == b"OK"
     assert source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", target_id) == b"OK"
-    source.node.server.slot_state.in_doubt.add(0, [KEY.encode(), b"{06S}\xff"])
+    source.node.server.slot_state.in_doubt.add(0, [(0, KEY.encode()), (0, b"{06S}\xff")])
     assert (point(source).migrating, point(source).in_doubt) == ({"0": target_id}, ["{06S}\xff"])
     assert point(target).importing == {"0": source_id}
 

@@ -56,7 +56,7 @@ def test_no_frame_grows_with_the_size_of_a_value(moving):
     moving.client(moving.source).pipeline(["RPUSH", f"{TAG}list", *range(20_000)])
     database = moving.source.node.server.databases[0]
     frames = snapshot.snapshot_frames(
-        database, [0], frame_bytes=1000, measures_all=True, count=lambda _: None
+        [database], [0], frame_bytes=1000, measures_all=True, count=lambda _: None
     )
     assert max(map(len, frames)) < 20_000
     moving.move()
