@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 
 from starling.protocol.keyslot import key_slot
+from starling.protocol.resp.types import Reply
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.nodes.cluster import NoReplyError
 
@@ -12,6 +13,7 @@ VALUE_BYTES = 100_000
 _KEYS_PER_THIRD = (18, 6, 6)
 FULLEST_BYTES = max(_KEYS_PER_THIRD) * VALUE_BYTES
 """The most data that a shard has before anything moves."""
+_IN_DATABASE = "redis.call('SELECT', ARGV[1]) return redis.call(unpack(ARGV, 2))"
 
 
 class Ballast:
@@ -29,15 +31,23 @@ class Ballast:
             self._keys += itertools.islice((key for key in keys if _slot(key) * 3 // 16384 == third), count)
         fleet.data_slots.update(map(_slot, self._keys))
         for key in self._keys:
-            fleet.ask("SETRANGE", key, str(VALUE_BYTES - len(key)), key)
+            self._ask("SETRANGE", key, str(VALUE_BYTES - len(key)), key)
 
     def check(self) -> None:
         for key in self._keys:
             try:
-                if self._state.cluster.ask("GETRANGE", key, str(-len(key)), "-1") != key.encode():
+                if self._ask("GETRANGE", key, str(-len(key)), "-1") != key.encode():
                     self._state.violated("linearizability", f"{key} is lost")
             except NoReplyError as error:
                 self._state.violated("convergence", f"{key} cannot be read: {error}")
+
+    def _ask(self, name: str, key: str, *args: str) -> Reply:
+        """Runs a command in the key's database."""
+        fleet, databases = self._state.cluster, self._state.setup.layout.databases
+        if not databases:
+            return fleet.ask(name, key, *args)
+        database = databases[_slot(key) % len(databases)]
+        return fleet.ask("EVAL", _IN_DATABASE, "1", key, str(database), name, key, *args)
 
 
 def _slot(key: str) -> int:

@@ -104,7 +104,7 @@ class PlainClient(HistoryClient):
         parts: list[Operation] = [
             PipelinedOperation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys
         ]
-        return _Command(parts, form, form.requests(self._command(parts), keys))
+        return _Command(parts, form, self._layout.translate(form.requests(self._command(parts), keys)))
 
     def _exchange(self, connection: Client, commands: list[_Command], history: list[Operation]) -> bool:
         """Sends one pipeline and records its results. Returns whether the connection is still open."""

@@ -38,6 +38,7 @@ that a primary waits for replica acks.
 _BURST = 10
 _READERS = 4
 _WATCH_S = 0.02
+_MOVE_SHARE = 0.15
 
 _MIX = {
     "register": (Kind.WRITE, Kind.WRITE, Kind.READ, Kind.READ, Kind.DELETE),
@@ -78,6 +79,7 @@ class HistoryClient(RecordingClient):
         self.is_over: Callable[[], bool] = lambda: state.is_over
         self._number = number = next(state.client_numbers) if number is None else number
         self._state = state
+        self._layout = state.setup.layout
         self._operations = state.operations
         self._random: random.Random = state.random(f"client {number}")
         self._values = (f"{number}.{count}" for count in itertools.count(1))
@@ -109,9 +111,10 @@ class HistoryClient(RecordingClient):
 
     def _draw_form(self, kind: Kind, key: str) -> Form:
         form = draw_form(self._random, self._state.kinds, is_read=kind in READS)
-        if kind == Kind.APPEND and (before := self._before_append(key)):
-            return replace(form, in_transaction=True, before=before)
-        return form
+        before = self._before_append(key) if kind == Kind.APPEND else ()
+        if self._layout.databases and kind not in READS and self._random.random() < _MOVE_SHARE:
+            before += self._layout.round_trip(key)
+        return replace(form, in_transaction=True, before=before) if before else form
 
     def _before_append(self, key: str) -> tuple[tuple[Arg, ...], ...]:
         return (json_lists.creation(key),) if json_lists.is_json(key) and key not in self._existing else ()
@@ -138,9 +141,10 @@ class HistoryClient(RecordingClient):
         operation.node = host.host
         self._operations.append(operation)
         client = Client(host.address, timeout_s=duration_ms / 1000 + REPLY_S)
-        commands = json.dumps([*self._before_append(key), self._command([operation])])
+        commands = self._layout.translate([*self._before_append(key), self._command([operation])])
+        name = self._layout.locate(key)[1]
         with suppress(ServerError, UnreachableError):
-            operation.result = client.call("EVAL", _LOOP, 1, key, commands, duration_ms)
+            operation.result = client.call("EVAL", _LOOP, 1, name, json.dumps(commands), duration_ms)
             operation.returned_us = simulation.now_us
 
     def read_behind_successor(self, old: SimHost, process: SimProcess) -> None:
@@ -212,7 +216,7 @@ class HistoryClient(RecordingClient):
         return self._state.cluster.simulation.now_us
 
     def _send(self, address: Address, requests: Sequence[Sequence[Arg]]) -> list[Any]:
-        return self._connections[address[0], PORT].pipeline(requests)
+        return self._connections[address[0], PORT].pipeline(self._layout.translate(requests))
 
     def _any_address(self) -> Address:
         """Avoids the victims of an outage, so that the time without service does not depend on luck."""

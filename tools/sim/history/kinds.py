@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping
 VARIATIONS = {
     "scripts": "clients also send commands in scripts, some read-only and some that return data in an error",
     "transactions": "clients also send commands in MULTI and EXEC",
+    "databases": "keys of the same names are in several databases, and clients MOVE them",
     "mixed-settings": "nodes have differing timeouts and failover settings, which change midway",
 }
 AIMED = {
@@ -127,6 +128,7 @@ KEY_BY_KEY = frozenset(("cli-reshard", "reshard", "fix"))
 _RESHARDING = (
     *sorted(KEY_BY_KEY), "atomic-reshard", "migrate-slots", "kill-tool", "migrate-timeout", "stalled-move",
     "failover", "crash", "quick-restart", "power-cut", "blackout", "partition", "pause", "transactions",
+    "databases",
 )  # fmt: skip
 """Slot moves and the basic faults, which are the default of `sim history --archive`."""
 GROUPS = {

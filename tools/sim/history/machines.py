@@ -10,6 +10,7 @@ from functools import partial
 
 from starling.cluster.node.persistence.loading import SLICE_NS, Loading
 from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.migration.slot_keys import used_databases
 from starling.tools.sim.clock import ScheduledEvent
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from starling.tools.sim.nodes.world import SimWorld
@@ -103,9 +104,9 @@ class Machine(SimHost):
 
     def data_bytes(self) -> int:
         """Returns the simulated memory of the node's keys, including those that a migration hides."""
-        database = self.node.server.databases[0]
         values = (
             entry.value
+            for database in used_databases(self.node.server.databases)
             for slot in self._fleet.data_slots
             for key in database.slot_keys(slot, database.slot_count(slot))
             if (entry := database.stored(key)) is not None
@@ -158,7 +159,7 @@ class _World(SimWorld):
     def allocated(self, *, force: bool = False) -> Allocated:
         now_ns = self.stopwatch_ns()
         if self._is_built and self._fleet.data_slots and (force or now_ns >= self._memory.cached_until_ns):
-            tables = self._machine.node.server.databases[0].fixed_bytes()
+            tables = sum(each.fixed_bytes() for each in self._machine.node.server.databases)
             self._memory = Allocated(0, tables + self._machine.data_bytes(), 0, now_ns + 100_000_000)
         return self._memory
 

@@ -194,13 +194,13 @@ def stray_keys(state: RunState) -> str:
     its own shard's slots. Returns "" if there is none.
     """
     for host in state.members():
-        core, database = host.core, host.node.server.databases[0]
+        core, databases = host.core, host.node.server.databases
         if core.me.is_replica and not host.node.server.replica_side.link_up:
             continue
         owned = (core.members.my_primary() or core.me).owned
-        counts = {slot: database.slot_count(slot) for slot in state.slots}
+        counts = {slot: sum(each.slot_count(slot) for each in databases) for slot in state.slots}
         if foreign := [slot for slot, count in counts.items() if count and not slotset.contains(owned, slot)]:
             return f"{host.host} has keys in slots {foreign}"
-        if (visible := host.call("DBSIZE")) != sum(counts.values()):
+        if (visible := sum(map(len, databases))) != sum(counts.values()):
             return f"{host.host} shows {visible!r} of {sum(counts.values())} keys"
     return ""

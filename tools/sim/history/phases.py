@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
 
+from starling.tools.sim.history import databases
 from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.archive.run import Archiving
 from starling.tools.sim.history.clients import HistoryClient, keys_of, retry
@@ -19,7 +20,7 @@ from starling.tools.sim.history.kinds import ARCHIVE, SEARCH, draw_outage, is_dr
 from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
-from starling.tools.sim.history.redundancy import differing_copy
+from starling.tools.sim.history.redundancy import differing_copy, misplaced_key
 from starling.tools.sim.history.runner import Preset, Result, State
 from starling.tools.sim.history.searches import check_searches, start_searches
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, Setup
@@ -27,6 +28,7 @@ from starling.tools.sim.nodes.process import SimProcess
 
 RECOVERY_MS = 30_000
 _FAST_FAILOVER_SHARE = 0.75
+_DATABASES_SHARE = 0.5
 
 
 def new_state(
@@ -60,6 +62,8 @@ def new_state(
         settings["cluster_sick_failover"] = "yes"
     if acks != 0 and "overlap" in kinds:
         settings |= SHORT_VALIDITY
+    if is_drawn(seed, kinds, "databases", _DATABASES_SHARE):
+        setup.layout, settings["cluster_databases"] = databases.Layout.draw(rng), str(databases.COUNT)
     log = [f"{setup}, {settings}, any_crash={any_crash}"]
     fleet = Fleet(seed, real_defaults=acks is None, **settings)
     return state_type(fleet, kinds, list(slots), setup, any_crash, outage=outage, log=log)
@@ -161,6 +165,8 @@ class Run(Preset[State, Result]):
         if self._searches:
             check_searches(self._state, self._searches, RECOVERY_MS)
         self._state.wait("copies differ", partial(differing_copy, self._state), RECOVERY_MS)
+        if self._state.setup.layout.databases:
+            self._state.wait("misplaced key", partial(misplaced_key, self._state), RECOVERY_MS)
 
     def _use_every_key(self, failure: str, extra_ms: int = 0) -> None:
         """Reads each test key, so that a lost write shows, and writes it. Raises NotRecovered."""

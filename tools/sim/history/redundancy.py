@@ -6,7 +6,10 @@ faults must leave one copy.
 
 from __future__ import annotations
 
+from itertools import product
+
 from starling.cluster.store.digest import dataset_digest
+from starling.protocol.gossip import slotset
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import RunState
 
@@ -87,4 +90,19 @@ def differing_copy(state: RunState) -> str:
         for replica in state.replicas_of(primary):
             if digests[replica] != digest:
                 return f"the data of {replica.host} differs from that of its primary {primary.host}"
+    return ""
+
+
+def misplaced_key(state: RunState) -> str:
+    """Describes the first test key that a primary has in a wrong database, or in a stable slot of another
+    shard. Returns "" if there is none.
+    """
+    for host in state.primaries():
+        core = host.core
+        for database, slot in product(host.node.server.databases, state.slots):
+            is_owned = slotset.contains(core.me.owned, slot) or slot in core.importing
+            if not (is_owned and database.index in state.setup.layout.databases):
+                for key in database.slot_keys(slot, database.slot_count(slot)):
+                    if b"}key:" in key:
+                        return f"{host.host} has {key.decode()} in database {database.index}"
     return ""

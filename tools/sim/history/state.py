@@ -14,6 +14,7 @@ from random import Random
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.lib.histories.linearizability import Operation
 from starling.tools.sim.clock import START_US
+from starling.tools.sim.history.databases import Layout
 from starling.tools.sim.history.kinds import is_aimed, is_drawn
 from starling.tools.sim.history.machines import CLIENT_HOST, COPY, MAIN, OTHER, Fleet, Machine, Partitions
 from starling.tools.sim.nodes.cluster import PORT, SimHost
@@ -45,6 +46,7 @@ class Setup:
     has_service: bool = False
     maxmemory: int = 0
     one_address: bool = False
+    layout: Layout = field(default_factory=Layout)
 
 
 @dataclass

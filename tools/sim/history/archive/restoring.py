@@ -9,9 +9,12 @@ from functools import cache
 from typing import Any
 
 from starling.cluster.node.persistence.aof_replay import AofReplay
+from starling.cluster.server.migration.slot_keys import used_databases
+from starling.cluster.store.json.document import Document
 from starling.protocol.aof import AofReader
 from starling.protocol.keyslot import key_slot
 from starling.protocol.position import Position
+from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.archives.catalog import Catalog
 from starling.tools.lib.archives.download import BASE, MANIFEST, STREAM, write_streams
 from starling.tools.lib.archives.objects import Extent, Objects, damage_of, read_identity
@@ -22,9 +25,10 @@ from starling.tools.lib.histories import json_lists
 from starling.tools.sim.history.archive.storage import Storage
 from starling.tools.sim.nodes.cluster import SimCluster
 
-Values = dict[bytes, str]
+Values = dict[DatabaseKey, str]
 """A list has its elements joined by spaces, as in a history."""
 
+_JSON_GET = "redis.call('SELECT', ARGV[1]) return redis.call('JSON.GET', KEYS[1])"
 _OPTIONS = {
     "cluster_enabled": "no",
     "appendonly": "yes",
@@ -39,7 +43,7 @@ class Restored:
     point: Point
     shares: list[Share]
     values: Values = field(default_factory=dict)
-    doubled: list[bytes] = field(default_factory=list)
+    doubled: list[DatabaseKey] = field(default_factory=list)
     """The keys that two shards have contributed."""
 
 
@@ -67,9 +71,9 @@ class Restorer:
             assert shard.snapshot is not None
             held[shard.stream] = self._replay(catalog, shard.snapshot, files[shard.stream].getvalue())
         for share in shares:
-            skipped, slots = left_to_sources(share, lambda name: ((0, k) for k in held[name])), share.slots
+            skipped, slots = left_to_sources(share, held.__getitem__), share.slots
             for key, value in held[share.shard.stream].items():
-                if (0, key) not in skipped and key_slot(key) in slots:
+                if key not in skipped and key_slot(key[1]) in slots:
                     restored.doubled += [key] * (key in restored.values)
                     restored.values[key] = value
         return restored
@@ -125,12 +129,16 @@ class _TemporaryNode:
             pass
 
     def values(self, slots: Sequence[int]) -> Values:
-        database = self._host.node.server.databases[0]
-        keys = (key for slot in slots for key in database.slot_keys(slot, database.slot_count(slot)))
-        return {key: self._text(key, entry.value) for key in keys if (entry := database.peek(key))}
+        return {
+            (database.index, key): self._text(database.index, key, entry.value)
+            for database in used_databases(self._host.node.server.databases)
+            for slot in slots
+            for key in database.slot_keys(slot, database.slot_count(slot))
+            if (entry := database.peek(key))
+        }
 
-    def _text(self, key: bytes, value: Any) -> str:
-        if json_lists.is_json(key.decode()):
-            reply: Any = self._host.call("JSON.GET", key)
+    def _text(self, database: int, key: bytes, value: Any) -> str:
+        if isinstance(value, Document):
+            reply: Any = self._host.call("EVAL", _JSON_GET, "1", key, str(database))
             value = json_lists.elements(reply)
         return (value if isinstance(value, bytes | bytearray) else b" ".join(value)).decode()

@@ -171,9 +171,12 @@ class Archiving:
     ) -> str:
         """By default, the period of each key begins with the reading of its slot's owner."""
         if restored.doubled:
-            return f"two shards have {restored.doubled[0].decode()}"
+            return f"two shards have {restored.doubled[0]}"
+        locate = self._state.setup.layout.locate
+        if misplaced := [each for each in restored.values.keys() - map(locate, self._keys) if each[0]]:
+            return f"no client has written {min(misplaced)}"
         for key in self._keys:
-            slot, value = key_slot(key.encode()), restored.values.get(key.encode())
+            slot, value = key_slot(key.encode()), restored.values.get(locate(key))
             owner = next(each.shard for each in restored.shares if slot in each.owned)
             if text := objection(writes.get(key, ()), value, first_us or asked_us(owner), last_us):
                 return f"{key} = {value} from {owner.address}{' (stale)' * owner.is_stale} {text}"
