@@ -11,10 +11,11 @@ import redis
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
+from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.archives.download import BASE, STREAM
 from starling.tools.lib.archives.points import ShardPoint, Share
 from starling.tools.lib.archives.temporary_node import replayed
-from starling.tools.lib.bulk.reading.inputs import DatabaseKey, InputFile
+from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.bulk.writing.functions import library_name
 

@@ -17,6 +17,7 @@ from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
 from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS, HashRecord, Record
 from starling.protocol.search_definitions import AUX_FIELD, NO_DEFINITIONS, Definitions
+from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.bulk.indexes.definitions import merged
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.large_key import LargeKey
@@ -28,8 +29,6 @@ from starling.tools.lib.storage import manifest
 from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
 
 Key: TypeAlias = KeyRecord | LargeKey | UnsupportedKey
-DatabaseKey: TypeAlias = tuple[int, bytes]
-"""A key's database and name."""
 AOF_ADVICE = "To restore an AOF, start a node from it and back up that node"
 _EXPIRY_MAX_MS = (1 << 63) - 1
 
