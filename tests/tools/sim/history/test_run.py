@@ -129,6 +129,22 @@ def test_a_tool_that_drops_keys_is_found_and_shown(monkeypatch):
     assert sum("NOT LINEARIZABLE" in line for line in outcome.timeline) == 1
 
 
+@pytest.mark.parametrize(
+    ("tool", "rule", "fault"),
+    [
+        ("migrate-slots", "node.migration.atomic.exporting.used_databases", lambda each: each[:1] + each[2:]),
+        ("cli-reshard", "commands.cluster.slots._listed_database", lambda ctx, _: ctx.db),
+    ],
+    ids=["atomic", "key-by-key"],
+)
+def test_a_migration_that_skips_a_database_is_found(monkeypatch, tool, rule, fault):
+    run = partial(try_history, kinds=select([tool, "databases"]), shards=3, duration_ms=1500)
+    with monkeypatch.context() as broken:
+        broken.setattr(f"starling.cluster.{rule}", fault)
+        found = next(each for each in map(run, known_first(range(1, 11))) if each.wrong)
+    assert run(found.seed).reason == ""
+
+
 def test_a_fix_that_leaves_a_slot_open_is_found(monkeypatch):
     def only_open(cluster, slot, source, target, *_options):
         cluster.client(target).call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
