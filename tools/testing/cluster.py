@@ -17,7 +17,13 @@ from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.client.waiting import when_loaded
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
-from starling.tools.lib.local.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
+from starling.tools.lib.local.managed import (
+    CLOSED_PORTS,
+    UNMANAGED,
+    managed_databases,
+    open_plain_ports,
+    start_managing,
+)
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND, prepare
 from starling.tools.lib.local.shared_state import shared_values
@@ -165,6 +171,8 @@ class Cluster(RunningCluster):
             found |= {"requirepass": self._password, "masterauth": self._password}
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
+        if self._is_forming and not options.server:
+            found |= managed_databases(options.directives)
         if self._is_forming and options.one_address:
             found |= CLOSED_PORTS
         return {**found, **options.directives, **(UNMANAGED if self._is_forming else {})}

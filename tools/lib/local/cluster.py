@@ -32,7 +32,13 @@ from starling.tools.lib.local import appendonly
 from starling.tools.lib.local.adoption import adopt, write_first_config
 from starling.tools.lib.local.fork_server import Process
 from starling.tools.lib.local.layout import LAYOUT_FILE, Layout, read_layout, relative_to_nodes, write_layout
-from starling.tools.lib.local.managed import CLOSED_PORTS, UNMANAGED, open_plain_ports, start_managing
+from starling.tools.lib.local.managed import (
+    CLOSED_PORTS,
+    UNMANAGED,
+    managed_databases,
+    open_plain_ports,
+    start_managing,
+)
 from starling.tools.lib.local.members import Members, find_members
 from starling.tools.lib.local.node_dir import NodeDir, running_nodes
 from starling.tools.lib.local.options import is_loopback_only, shape_directives, shape_in
@@ -227,6 +233,8 @@ class LocalCluster:
         if self.layout.is_unsharded:
             deferred = {}  # Only its own nodes can found it.
         interim = {name: UNMANAGED[name] for name in deferred}
+        if interim != deferred:
+            interim |= managed_databases(self.layout.options)
         if deferred and self.plain_ports(self.node_dirs[0]).standalone:
             interim |= CLOSED_PORTS
         try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from itertools import chain
 
+from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.lib.client.connection import Client, show
 from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.health.autopilot_status import AutopilotStatus, read_status
@@ -17,6 +18,12 @@ find each other and assign roles at the same time.
 """
 CLOSED_PORTS = {"standalone-port": "0", "standalone-tls-port": "0"}
 """These go with UNMANAGED, because only a self-managing cluster can have the ports."""
+
+
+def managed_databases(directives: Mapping[str, str]) -> dict[str, str]:
+    """Returns the databases of a self-managing node, which one that starts with UNMANAGED would lack."""
+    count = directives.get("databases", str(DIRECTIVES["databases"].default))
+    return {"cluster-databases": directives.get("cluster-databases", count)}
 
 
 def autopilot_status(client: Client) -> AutopilotStatus | None:
