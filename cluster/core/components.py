@@ -118,7 +118,7 @@ class Components:
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
         self.capabilities = CapabilityExchange(env, outbox, members)
-        self.database_switch = DatabaseSwitch(env, outbox, members, slot_map)
+        self.database_switch = DatabaseSwitch(env, outbox, members, slot_map, self.capabilities)
 
         self.roles = Roles(
             env, outbox, members, slot_map, epochs, votes, local_copy, self.announcer, self._abandon_failover

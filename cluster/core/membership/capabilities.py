@@ -120,6 +120,20 @@ class CapabilityExchange:
         if source[:2] != (peer.host, peer.bus_port):
             self._queries[peer.node_id].seen_at = source
 
+    def review_refusals(self) -> None:
+        for peer in self._members.others:
+            self._review(peer)
+
+    def _review(self, peer: Peer) -> None:
+        if peer.capabilities is None:
+            return
+        lacks_databases = self._env.settings.allows_databases and not peer.supports(DATABASES)
+        if peer.is_refused != (is_too_old(peer.capabilities) or lacks_databases):
+            peer.is_refused = not peer.is_refused
+            self._outbox.save()  # What nodes.conf tells release 1.4 about the members depends on it.
+        if peer.is_refused:
+            self._warn(peer)
+
     def _warn(self, peer: Peer) -> None:
         if self._env.now_ms >= self._next_log_ms:
             self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
@@ -160,12 +174,7 @@ class CapabilityExchange:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
         source.capabilities = message.capabilities
-        lacks_databases = self._env.settings.allows_databases and not source.supports(DATABASES)
-        if source.is_refused != (is_too_old(message.capabilities) or lacks_databases):
-            source.is_refused = not source.is_refused
-            self._outbox.save()  # What nodes.conf tells release 1.4 about the members depends on it.
-        if source.is_refused:
-            self._warn(source)
+        self._review(source)
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(
             message.standalone_port,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from starling.cluster.core.membership.capabilities import CapabilityExchange
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import DATABASES, DATABASES_IN_EFFECT, ONE_DATABASE
@@ -20,11 +21,11 @@ class DatabaseSwitch:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
+    _capabilities: CapabilityExchange
 
     def set(self, *, is_allowed: bool) -> None:
         self._env.settings.allows_databases = is_allowed
-        others = (self._members.me.capabilities or 0) & ~DATABASES_IN_EFFECT
-        self._members.me.capabilities = others | DATABASES_IN_EFFECT * is_allowed
+        self._members.advertise(DATABASES_IN_EFFECT, is_set=is_allowed)
 
     def _is_pending(self) -> bool:
         return self._env.settings.databases > 1 and not self._env.settings.allows_databases
@@ -44,5 +45,4 @@ class DatabaseSwitch:
         if is_known or (is_informed and not self.waits_for()):
             self.set(is_allowed=True)
             self._outbox.save(durable=True)
-            for peer in others:
-                peer.is_refused |= peer.capabilities is not None and not peer.supports(DATABASES)
+            self._capabilities.review_refusals()

@@ -113,6 +113,10 @@ class Members:
     def replicas_of(self, node_id: str) -> list[Peer]:
         return [self.peers[replica_id] for replica_id in self.replica_index.of(node_id)]
 
+    def advertise(self, capability: int, *, is_set: bool) -> None:
+        """Sets or clears one of this node's capabilities. Members see it at their next query."""
+        self.me.capabilities = (self.me.capabilities or 0) & ~capability | capability * is_set
+
     def same_shard(self, one: Peer, other: Peer) -> bool:
         return self.shard_id(one) == self.shard_id(other)
 

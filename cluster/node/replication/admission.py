@@ -33,7 +33,8 @@ def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> b
         return b""
     if not wrong_primary(core, replica):
         older_data(host, replica, psync_id)  # A restarted primary must still learn who has the newest data.
-    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE if is_too_old else LACKS_DATABASES}"
+    why = UNSUPPORTED_RELEASE if is_too_old else LACKS_DATABASES
+    reason = f"Refusing the replica at {replica.address}: {why}"
     host.clients.log_throttled("warning", reason)
     return b"NOMASTERLINK " + reason.encode()
 

@@ -30,8 +30,7 @@ class AutoSwitch:
     def set(self, *, is_allowed: bool) -> None:
         self._has_seen_old_member = False
         self._env.settings.allow_auto_acks(is_allowed=is_allowed)
-        others = (self._members.me.capabilities or 0) & ~AUTO_ACKS_IN_EFFECT
-        self._members.me.capabilities = others | AUTO_ACKS_IN_EFFECT * is_allowed
+        self._members.advertise(AUTO_ACKS_IN_EFFECT, is_set=is_allowed)
 
     def _is_pending(self) -> bool:
         return self._env.settings.wants_auto_acks and not self._env.settings.allows_auto_acks
