@@ -45,9 +45,7 @@ def _crosses_databases(session: Session, commands: Commands) -> bool:
     for entry, argv in commands:
         if entry.name == "select":
             selected = argv[1]
-        elif entry.name == "move":
+        options = pairwise(argv[3:]) if entry.name == "copy" else ()
+        if entry.name == "move" or any(name.upper() == b"DB" and db != selected for name, db in options):
             return True
-        elif entry.name == "copy":
-            if any(option.upper() == b"DB" and index != selected for option, index in pairwise(argv[3:])):
-                return True
     return False

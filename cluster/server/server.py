@@ -539,11 +539,14 @@ class Server:
         """Sets or clears each database's callbacks for added keys and for key misses. They are set only while
         blocked clients or keyspace notifications need them, so that they cost nothing otherwise.
         """
-        wanted = self.events.wanted
+        wanted, first = self.events.wanted, self.databases[0]
+        wants_new, wants_miss = "n" in wanted or bool(self.waiters), "m" in wanted
+        if (wants_new, wants_miss) == (first.on_new is not None, first.on_miss is not None):
+            return
         for database in self.databases:
             index = database.index
-            database.on_new = partial(self._added, index) if "n" in wanted or self.waiters else None
-            database.on_miss = partial(self.events.notify, index, b"keymiss") if "m" in wanted else None
+            database.on_new = partial(self._added, index) if wants_new else None
+            database.on_miss = partial(self.events.notify, index, b"keymiss") if wants_miss else None
 
     def _added(self, database: int, key: bytes) -> None:
         if not self.is_hidden(database, key):

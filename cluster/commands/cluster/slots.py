@@ -126,11 +126,11 @@ def cluster_flushslots(ctx: Context) -> Reply:
 @command("CLUSTER FLUSHSLOT", "slot:integer flush-type=[ASYNC | SYNC]", group="cluster", since="9.0.0",
          flags="WRITE ADMIN", acl="KEYSPACE", complexity="O(N) for N keys in the slot")  # fmt: skip
 def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
-    """Deletes all keys that this node has in a slot, in all databases."""
+    """Deletes all keys that this node has in a slot."""
     core_of(ctx)
     slot = slot_number(slot_text)
     check_flush_mode(mode, SYNTAX)
-    for database in ctx.server.databases:
+    for database in ctx.server.databases if ctx.server.is_sharded else [ctx.db]:
         keys = database.slot_keys(slot, _visible_count(database, slot))
         deleted = [key for key in keys if database.delete(key)]
         for key in deleted:

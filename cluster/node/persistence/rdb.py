@@ -25,7 +25,7 @@ NAME_FIELD = b"starling-dbfilename"
 """The auxiliary field with a `dbfilename` other than DEFAULT_NAME. Servers may share a directory."""
 DEFAULT_NAME = "dump.rdb"
 DATABASES_FIELD = b"starling-databases"
-"""The auxiliary field with the number of databases that the keys of an unsharded cluster need. A replica with
+"""The auxiliary field with the number of databases that the keys of a cluster node need. A replica with
 fewer then refuses the full sync before it has dropped its own data.
 """
 _IN_PROGRESS = "ERR Background save already in progress"

@@ -122,7 +122,7 @@ class Transactions:
         """Runs one transaction per slot. If one fails as a whole, each of its commands gets that error."""
         queues: dict[int, Queue] = {}
         parts_of: list[dict[int, list[bytes]]] = []
-        # Each part selects its databases itself, since an earlier one on the same stream may have left another.
+        # Each part begins with a SELECT, because an earlier part may have changed the stream's database.
         initial = b"%d" % self._session.database
         select = next(((entry, [each[0], initial]) for entry, each in queue if entry.name == "select"), None)
         selected: dict[int, list[bytes]] = {}
