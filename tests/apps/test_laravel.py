@@ -1,4 +1,4 @@
-"""Laravel's queue, with phpredis, loses no job through one address while primaries fail."""
+"""Laravel's queue, with phpredis, loses no job through one address while primaries fail or slots move."""
 
 import shutil
 from collections import Counter
@@ -42,7 +42,7 @@ class Application:
     def dispatch(self):
         job = f"{self._action}{next(self._numbers)}"
         answer = self.ask(f"{self._action} {job}")
-        if answer == "queued":
+        if answer in ("queued", "cached"):
             self.queued.append(job)
         else:
             self.errors.append(answer)
@@ -85,8 +85,24 @@ def test_every_job_that_was_reported_as_queued_runs_once():
         assert all(any(error.startswith("UNCERTAIN ") for error in app.errors) for app in apps)
 
 
-def test_flushing_a_cache_in_a_refused_database_keeps_the_jobs():
-    with Cluster(one_address=True, replicas=0) as cluster, application(cluster.nodes[0], "push") as app:
-        app.dispatch()
-        assert app.ask("flush").startswith("NODB ")
-        assert app.ask("work").split() == app.queued == ["push0"]
+def test_the_default_databases_survive_a_fourth_shard_and_a_flush_spares_the_jobs():
+    with (
+        Cluster(one_address=True, replicas=0, spares=1, cluster_settle_ms=100) as cluster,
+        ExitStack() as stack,
+    ):
+        queue, cache = (
+            stack.enter_context(application(cluster.nodes[0], each)) for each in ("push", "cache")
+        )
+        for _ in range(200):
+            cache.dispatch()
+        with repeating(queue.dispatch, 0.005), repeating(cache.dispatch, 0.005):
+            await_more_jobs([queue, cache])
+            cluster.autopilot.scale(4)
+            cluster.autopilot.wait_stable()
+            await_more_jobs([queue, cache])
+        assert queue.errors == cache.errors == []
+        assert len({cluster.primary_of(name) for name in cache.queued}) == 4
+        assert [cache.ask(f"cached {name}") for name in cache.queued] == cache.queued
+        assert cache.ask("flush") == "flushed"
+        assert cluster.client(db=1).dbsize() == 0
+        assert queue.ask("work").split() == queue.queued

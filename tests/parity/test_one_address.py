@@ -1,6 +1,5 @@
 """Compares the standalone port of three shards with a standalone redis-server, on random requests."""
 
-import re
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -33,8 +32,8 @@ ONE_CLIENT = {"hashes": hashes.FAMILY} | {
 }
 SEVERAL_CLIENTS = {"pubsub": pubsub.FAMILY} | {name: FAMILIES[name] for name in ("blocking", "transactions")}
 SPLIT = {"mget", "del", "unlink", "exists", "touch"}
-LEFT_OUT = ("@", "debug", "object|encoding", "select", "swapdb", "move")
-"""The fuzzer's markers for expiry, and what is about one node or several databases."""
+LEFT_OUT = ("@", "debug", "object|encoding", "select", "swapdb")
+"""The fuzzer's markers for expiry, and what is about one node, and SELECT, whose refusal differs."""
 UNAVAILABLE = {"SELECT", "SWAPDB", "CLIENT", "SSUBSCRIBE", "SUNSUBSCRIBE", "SPUBLISH"}
 NOT_IN_MULTI = {"FLUSHALL", "WAIT", "PUBSUB", "SUBSCRIBE", "UNSUBSCRIBE", "PSUBSCRIBE", "PUNSUBSCRIBE"}
 
@@ -117,9 +116,7 @@ def is_rightly_refused(oracle, command, reply):
         return False
     if reply.text.startswith(b"CROSSSLOT") and drive.name_of(command) not in SPLIT:
         return len({key_slot(key.text) for key in oracle.call("COMMAND", "GETKEYS", *command).children}) > 1
-    return drive.name_of(command) in ("sort", "sort_ro", "copy") and bool(
-        re.search(rb"[Cc]luster mode|DB index", reply.text)
-    )
+    return drive.name_of(command) in ("sort", "sort_ro") and b"Cluster mode" in reply.text
 
 
 @pytest.mark.parametrize("name", ONE_CLIENT)

@@ -1,6 +1,8 @@
 <?php
 // Usage: laravel_queue.php HOST PORT QUEUE. Reads one action per line, and prints one line for each:
 //   push NAME, later NAME: "queued", or the message of the exception
+//   cache NAME: "cached", once the cache has the name as a key and its value
+//   cached NAME: the value in the cache
 //   flush: flushes the cache, which is in database 1 by default
 //   work: the names of the jobs that have run until the queue was empty
 
@@ -30,6 +32,7 @@ $redis = new RedisManager($app, 'phpredis', [
 ]);
 $queue = new RedisQueue($redis, $name);
 $queue->setContainer($app);
+$cache = new RedisStore($redis, '', 'cache');
 
 while ($line = fgets(STDIN)) {
     [$action, $job] = array_pad(explode(' ', trim($line)), 2, null);
@@ -40,8 +43,12 @@ while ($line = fgets(STDIN)) {
             }
             echo implode(' ', Record::$names), "\n";
         } elseif ($action === 'flush') {
-            (new RedisStore($redis, '', 'cache'))->flush();
+            $cache->flush();
             echo "flushed\n";
+        } elseif ($action === 'cache') {
+            echo $cache->put($job, $job, 3600) ? "cached\n" : "failed\n";
+        } elseif ($action === 'cached') {
+            echo $cache->get($job), "\n";
         } else {
             $action === 'push' ? $queue->push('Record', $job) : $queue->later(0, 'Record', $job);
             echo "queued\n";

@@ -100,7 +100,7 @@ def test_a_node_does_not_start_without_a_database_that_has_keys(rewrites):
     if rewrites:
         host.call("BGREWRITEAOF")
         cluster.until(lambda: logged(host, "AOF rewrite finished"), 5000)
-    with pytest.raises(StartError, match="cluster-databases|more than 9 databases"):
+    with pytest.raises(StartError, match=r"cluster-databases|more than 9 databases"):
         restart(host, cluster_databases="9")
     restart(host, cluster_databases="10")
     cluster.until(lambda: len(host.node.server.databases[9]) == 1, 5000)

@@ -81,7 +81,8 @@ def test_a_script_does_not_create_a_key_that_has_yet_to_move(cluster):
     ask(client, "SELECT 1", f"SET {key} 5", "SELECT 0")
     target.call("CLUSTER", "SETSLOT", str(key_slot(key.encode())), "IMPORTING", source.node_id)
     source.call("CLUSTER", "SETSLOT", str(key_slot(key.encode())), "MIGRATING", target.node_id)
-    assert ask(client, f"EVAL redis.call('select',1)redis.call('incr',KEYS[1]) 1 {key}")[0].startswith(b"ABORTED ")
+    script = "redis.call('select',1)redis.call('incr',KEYS[1])"
+    assert ask(client, f"EVAL {script} 1 {key}")[0].startswith(b"ABORTED ")
     assert ask(client, "MULTI", "SELECT 1", f"INCR {key}", "EXEC")[-1] == [b"OK", 6]
     assert stored(cluster) == {1: [1, 0, 0]}
 
