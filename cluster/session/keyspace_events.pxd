@@ -5,6 +5,7 @@ from starling.cluster.session.pubsub cimport PubSub
 
 @cython.final
 cdef class KeyspaceEvents:
+    cdef int _database_count
     cdef public str wanted
     cdef PubSub _pubsub
 

@@ -33,7 +33,10 @@ def test_patterns_are_refused_while_they_match_enabled_notifications(cluster):
         {"*", "*:expired", "__*", "?_key*", r"[^a]\_k*"},
         {"news.*", "__mine*", "?", "?_keyspace@16*"},
     )
-    keyspace, keyevent = {"*.news", "*:del", "?_keyspace@0__:k", "?_keyspace@15*"}, {"_[_]keyevent@0__:expired"}
+    keyspace, keyevent = (
+        {"*.news", "*:del", "?_keyspace@0__:k", "?_keyspace@15*"},
+        {"_[_]keyevent@0__:expired"},
+    )
     for classes, expected in (("", set()), ("KE", set()), ("Ex", both | keyevent), ("Kx", both | keyspace)):
         config_set(cluster.hosts, "notify-keyspace-events", classes)
         patterns = sorted(both | neither | keyspace | keyevent)
