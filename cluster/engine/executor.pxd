@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
 from starling.cluster.engine.invoke cimport invoke
 from starling.cluster.engine.propagate cimport Propagation
-from starling.cluster.engine.shard_rules cimport log_command, log_slots, log_transaction
+from starling.cluster.engine.shard_rules cimport log_command, log_queued, log_slots
 from starling.cluster.engine.unsafe_writes cimport UnsafeWrites
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.context cimport Context

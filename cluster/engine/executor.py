@@ -12,7 +12,7 @@ from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.propagate import Propagation
-from starling.cluster.engine.shard_rules import log_command, log_slots, log_transaction
+from starling.cluster.engine.shard_rules import log_command, log_queued, log_slots
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.engine.unsafe_writes import UnsafeWrites
@@ -177,7 +177,7 @@ class Executor:
         return reply
 
     def log_transaction(self, session: Session) -> None:
-        log_transaction(self._server, self.table, session)
+        log_queued(self._server, self.table, session)
 
     def call_from_script(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a command for redis.call() on `session`, the fake client that scripts use, and returns its

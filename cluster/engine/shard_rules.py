@@ -67,7 +67,7 @@ def log_slots(server: Server, session: Session, entry: CommandEntry, argv: list[
         server.shard_log.add(kind, entry.name, session, _in_two_slots(entry.keys(argv)))
 
 
-def log_transaction(server: Server, table: CommandTable, session: Session) -> None:
+def log_queued(server: Server, table: CommandTable, session: Session) -> None:
     """Takes a transaction across slots before it runs."""
     assert session.queue is not None
     kind = limits.WATCH if session.watched else limits.TRANSACTION
