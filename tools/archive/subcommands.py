@@ -123,7 +123,7 @@ def log(
         bool, typer.Option("--json", help="Print a line of JSON for each write, or one for the summary.")
     ] = False,
 ) -> None:
-    """Print the writes of a period, and count them by time, command and key prefix."""
+    """Print the writes of a period, and count them by kind and time."""
     from starling.tools.archive.log import period, selected, show_log
     from starling.tools.archive.summary import Summary
     from starling.tools.lib.bulk.running import rare_collections
