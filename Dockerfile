@@ -1,5 +1,5 @@
 # The full Python image has the C compiler that the compiled build needs.
-FROM python:3.12 AS build
+FROM python:3.15 AS build
 WORKDIR /src
 COPY pyproject.toml setup.py README.md LICENSE ./
 COPY protocol protocol
@@ -9,7 +9,7 @@ COPY starling starling
 COPY docs/course docs/course
 RUN pip wheel --no-cache-dir --wheel-dir /wheels '.[s3]'
 
-FROM python:3.12-slim
+FROM python:3.15-slim
 # The base image has no bytecode for the standard library, and a container cannot save it. The imports write it
 # here, or every start would compile those modules again.
 # Existing volumes belong to user 999, so the number must not change.

@@ -43,13 +43,8 @@ CCACHE_SLOPPINESS := pch_defines,time_macros,include_file_mtime,include_file_cti
 compiled: $(COMPILABLE) ## Build the fast, compiled modules; needs a C compiler
 	$(CACHED) $(BIN)/python setup.py --quiet build_ext --inplace
 
-# Builds a binary wheel in dist/ for each of these Python versions that is installed.
-PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
-wheels: ## Build wheels in dist/
-	for python in $(PYTHONS); do \
-	    ! $$python --version >/dev/null 2>&1 || \
-	    $$python -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist . || exit 1; \
-	done
+wheels: ## Build a wheel in dist/ for the Python in PYTHON
+	$(PYTHON) -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
 	@ls dist/*.whl
 
 # Installs the newer Redis and Valkey releases that tests compare Starling with, and an S3 server. Needs micromamba.
@@ -231,16 +226,17 @@ bench: $(STAMP) ## Run the benchmark beside redis-server
 bench-workloads: $(STAMP) ## Benchmark every command beside Redis and Valkey
 	$(BIN)/starling bench --workloads
 
-# Pins the newest versions that pyproject.toml allows, for every platform and Python version.
+# Pins the newest versions that pyproject.toml allows, for every platform.
 constraints: | $(BIN)/python ## Update the versions in constraints.txt
 	$(BIN)/python $(PIP_INSTALL) --upgrade uv
-	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --extra dev --no-annotate \
+	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.15 --extra dev --no-annotate \
 	    --custom-compile-command "make constraints" --output-file constraints.txt pyproject.toml
 
 clean: ## Remove .venv and all build output
 	rm -rf .venv build dist starling/compiled *.egg-info .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 
 $(BIN)/python:
+	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 15) or sys.exit("Starling needs Python 3.15. Pass it as PYTHON=PATH.")'
 	$(PYTHON) -m venv .venv
 
 $(RUNNABLE): pyproject.toml constraints.txt | $(BIN)/python

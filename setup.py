@@ -193,7 +193,7 @@ class Compile(build_ext):
         command = [*self.compiler.compiler_so, *includes, *C_FLAGS, *LIGHT_GCC_FLAGS, "-c", header]
         try:
             subprocess.run(command, check=True, capture_output=True)
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             return ""
         return str(header)
 

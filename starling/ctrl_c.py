@@ -54,7 +54,7 @@ def _follows_interrupt(error: BaseException | None) -> bool:
 def _install_hooks() -> None:
     import threading
 
-    def in_finalizer(failure: "sys.UnraisableHookArgs") -> None:
+    def in_finalizer(failure: sys.UnraisableHookArgs) -> None:
         if failure.exc_type is KeyboardInterrupt:  # Python discards it, so the program would carry on.
             threading.Timer(
                 _REPEAT_AFTER_S, signal.pthread_kill, (threading.get_ident(), signal.SIGINT)

@@ -68,7 +68,9 @@ class CompiledFinder:
     ) -> ModuleSpec | None:
         if fullname not in self._names:
             return None
-        return spec_from_file_location(fullname, self._file, loader=LibraryLoader(fullname, self._file))
+        # The stubs still ask for load_module(), which Python has removed.
+        loader = LibraryLoader(fullname, self._file)
+        return spec_from_file_location(fullname, self._file, loader=loader)  # type: ignore[arg-type]
 
 
 def digest(sources: Sequence[str]) -> str:

@@ -18,14 +18,13 @@ concurrency:
 
 jobs:
   test:
-    name: Tests, ${{ matrix.os }}, Python ${{ matrix.python }}
+    name: Tests, ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15]
-        python: ["3.11", "3.14"]
     steps:
       - uses: actions/checkout@v6
         with:
@@ -33,12 +32,15 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: .node-version
       - name: Install Redis 7.0 for the comparison tests
         if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install --yes redis-server
       - name: Lint
-        if: runner.os == 'Linux' && matrix.python == '3.11'
+        if: runner.os == 'Linux'
         run: make lint
       - name: Run all tests
         if: runner.os == 'Linux'
@@ -70,7 +72,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: python -m pip install 'cibuildwheel>=4.4,<5'
       - run: python -m cibuildwheel --output-dir dist
         env:

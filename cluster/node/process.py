@@ -70,7 +70,6 @@ _BANNER = r"""
 """
 _GC_YOUNG_OBJECTS = 5_000
 _GC_NEVER = 1 << 30
-_GC_INTERVAL_MS = 50
 _BLAS_THREADS = ("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
 """The first vector index imports numpy, whose BLAS would start a thread per core, and again after a fork."""
 
@@ -212,7 +211,7 @@ def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, p
     try:
         load_libraries([path for (path,) in options.load_library], log)
         node = ServerNode(world, options, log=log, service=service, process=process)
-        _limit_gc(world)
+        _limit_gc()
         _handle_signals(world, node)
         node.start(lambda: _announce(world, options, node.log), _freeze_gc)
     except StartError as error:
@@ -312,7 +311,7 @@ def _handle_signals(world: OsWorld, node: ServerNode) -> None:
     world.on_signal(signal.SIGINT, lambda: end(signal.SIGINT, node.options.shutdown_on_sigint))
 
 
-def _limit_gc(world: OsWorld) -> None:
+def _limit_gc() -> None:
     """Disables full garbage collections.
 
     Keys and values contain no cycles, so reference counting frees them. Scanning millions of them would pause
@@ -320,17 +319,6 @@ def _limit_gc(world: OsWorld) -> None:
     objects at a time, which takes up to 5 ms.
     """
     gc.set_threshold(_GC_YOUNG_OBJECTS, 2, _GC_NEVER)
-    if gc.get_threshold()[2] != _GC_NEVER:
-        # Python 3.14.0 to 3.14.4 ignore the third threshold, and every automatic collection scans old
-        # objects too. Only an explicit collection is limited to the young ones.
-        gc.disable()
-        _collect_young(world)
-
-
-def _collect_young(world: OsWorld) -> None:
-    world.call_at(world.now_ms() + _GC_INTERVAL_MS, partial(_collect_young, world))
-    if gc.get_count()[0] >= _GC_YOUNG_OBJECTS:
-        gc.collect(0)
 
 
 def _freeze_gc() -> None:

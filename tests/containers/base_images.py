@@ -1,8 +1,7 @@
 """Stand-ins for the official images that the tests need, because the sandbox cannot reach a registry.
 
-- `python:3.12-slim` is minimal Debian with conda-forge's Python in /usr/local. Despite the tag, it has the
-  version that runs the tests, so that this tree's compiled build fits.
-- `python:3.12` adds wheels of Starling's requirements for pip. It has no compiler, but holds the result of
+- `python:3.15-slim` is minimal Debian with conda-forge's Python in /usr/local.
+- `python:3.15` adds wheels of Starling's requirements for pip. It has no compiler, but holds the result of
   `make compiled` where setup.py reuses it. Without that, the image gets the pure-Python build.
 - `redis:8` holds only Debian's redis-cli.
 """
@@ -18,7 +17,7 @@ from starling.hot_path import IS_COMPILED
 from tests.containers.cache import cached, conda, debian, fetch
 
 ROOT = Path(__file__).parents[2]
-PYTHON = "3.12"
+PYTHON = "3.15"
 REDIS_IMAGE = "redis:8"
 
 _UNUSED = ("conda-meta", "include", "lib/libpython*", "lib/*tcl*", "lib/*tk8*", "lib/python*/config-*")
@@ -52,6 +51,7 @@ def ingredients() -> tuple[Path, Path]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     requirements = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
     requirements += project["project"]["optional-dependencies"]["s3"]
+    requirements.append("zstandard")  # The image of release 1.4 needs it.
     version = sysconfig.get_python_version()
     system = cached("python", _python_system, version)
     return system, cached("wheels", _wheels, system / f"usr/local/bin/python{version}", requirements)

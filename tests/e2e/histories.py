@@ -169,7 +169,7 @@ class _Writer:
         for _ in range(3):
             try:
                 self._clients[address].call("PING")
-            except (UnreachableError, ServerError):
+            except UnreachableError, ServerError:
                 return False
             try:
                 replies = self._clients[address].pipeline([first, *requests], timeout_s=120)

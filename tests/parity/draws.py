@@ -10,49 +10,45 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import Any, Generic, TypeVar
-
-_T = TypeVar("_T")
-_D = TypeVar("_D", covariant=True)
-_U = TypeVar("_U")
+from typing import Any
 
 
-class Draws(Generic[_D]):
+class Draws[D]:
     """A generator of random test values, like a Hypothesis strategy: `draw(rng)` returns one value."""
 
     __slots__ = ("draw",)
 
-    def __init__(self, draw: Callable[[Random], _D]) -> None:
+    def __init__(self, draw: Callable[[Random], D]) -> None:
         self.draw = draw
 
-    def map(self, function: Callable[[_D], _U]) -> Draws[_U]:
+    def map[U](self, function: Callable[[D], U]) -> Draws[U]:
         """Returns a generator that applies a function to each drawn value."""
         draw = self.draw
         return Draws(lambda rng: function(draw(rng)))
 
-    def flatmap(self, function: Callable[[_D], Draws[_U]]) -> Draws[_U]:
+    def flatmap[U](self, function: Callable[[D], Draws[U]]) -> Draws[U]:
         """Returns a generator that draws a value, passes it to `function` to get a second generator, and
         draws the result from that one.
         """
         draw = self.draw
         return Draws(lambda rng: function(draw(rng)).draw(rng))
 
-    def __or__(self, other: Draws[_D]) -> Draws[_D]:
+    def __or__(self, other: Draws[D]) -> Draws[D]:
         return one_of(self, other)
 
 
-def just(value: _T) -> Draws[_T]:
+def just[T](value: T) -> Draws[T]:
     """Always generates `value`."""
     return Draws(lambda _rng: value)
 
 
-def sampled_from(values: Sequence[_T]) -> Draws[_T]:
+def sampled_from[T](values: Sequence[T]) -> Draws[T]:
     """Generates one of the values. Repeat a value to make it more likely."""
     chosen = list(values)
     return Draws(lambda rng: chosen[int(rng.random() * len(chosen))])
 
 
-def one_of(*each: Draws[_T]) -> Draws[_T]:
+def one_of[T](*each: Draws[T]) -> Draws[T]:
     """Draws from one of the generators. Repeat a generator to make it more likely."""
     return Draws(lambda rng: each[int(rng.random() * len(each))].draw(rng))
 
@@ -85,7 +81,7 @@ def binary(*, max_size: int) -> Draws[bytes]:
     return Draws(lambda rng: rng.randbytes(int(rng.random() * (max_size + 1))))
 
 
-def lists(of: Draws[_T], *, min_size: int = 0, max_size: int) -> Draws[list[_T]]:
+def lists[T](of: Draws[T], *, min_size: int = 0, max_size: int) -> Draws[list[T]]:
     """Generates a list whose length is uniform between `min_size` and `max_size`."""
     draw, sizes = of.draw, max_size + 1 - min_size
     return Draws(lambda rng: [draw(rng) for _ in range(min_size + int(rng.random() * sizes))])
@@ -97,7 +93,7 @@ def tuples(*each: Draws[Any]) -> Draws[tuple[Any, ...]]:
     return Draws(lambda rng: tuple([draw(rng) for draw in draws]))
 
 
-def builds(function: Callable[..., _T], *each: Draws[Any]) -> Draws[_T]:
+def builds[T](function: Callable[..., T], *each: Draws[Any]) -> Draws[T]:
     """Returns a generator whose values are the results of calling `function` with one random value from each
     given generator.
     """

@@ -232,7 +232,7 @@ def _their_verdicts(oracle: Oracle, payloads: list[bytes]) -> list[tuple[bytes, 
             reply = oracle.raw("RESTORE", "k", 0, payload)
             verdicts.append((reply, oracle.raw("DEBUG", "DIGEST-VALUE", "k") if reply == b"+OK\r\n" else b""))
             oracle.raw("DEL", "k")
-    except (ConnectionError, TimeoutError):
+    except ConnectionError, TimeoutError:
         return None
     return verdicts
 

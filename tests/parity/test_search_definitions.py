@@ -44,7 +44,9 @@ def test_the_answers_agree_with_the_module(tmp_path):
     with Oracle(tmp_path, modules_program()) as oracle:
         theirs = [answers(oracle.connection(protocol).raw) for protocol in (2, 3)]
     if os.environ.get("STARLING_REWRITE"):
-        RECORDING.write_text("".join(map("{}\n{}\n".format, LINES[::2], map(digests, *theirs))))
+        RECORDING.write_text(
+            "".join(map("{}\n{}\n".format, LINES[::2], map(digests, *theirs, strict=False), strict=False))
+        )
     for protocol, wanted in enumerate(theirs, 2):
         assert answers(Local(protocol=protocol).raw) == wanted
 

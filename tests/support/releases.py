@@ -28,7 +28,7 @@ def unpack(folder: Path, *paths: str) -> None:
         archive = subprocess.run(
             ["git", "archive", LATEST, *paths], cwd=_ROOT, capture_output=True, check=True
         )
-    except (FileNotFoundError, subprocess.CalledProcessError):
+    except FileNotFoundError, subprocess.CalledProcessError:
         reason = f"commit {LATEST[:7]} is not in this checkout (try git fetch --unshallow)"
         if os.environ.get("STARLING_REQUIRE_HISTORY") == "1":
             pytest.fail(f"STARLING_REQUIRE_HISTORY=1, but {reason}")

@@ -8,23 +8,21 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from starling.tools.lib.client.waiting import wait_until
 
-_T = TypeVar("_T")
 
-
-def until(
-    what: str, holds: Callable[[], _T], timeout_s: float = 60.0, *, pause_s: float = 0.0, despite: Any = ()
-) -> _T:
+def until[T](
+    what: str, holds: Callable[[], T], timeout_s: float = 60.0, *, pause_s: float = 0.0, despite: Any = ()
+) -> T:
     """Polls `holds` until it returns a true value, and returns that value.
 
     Raises WaitTimeoutError, which names `what`, on timeout. `pause_s` adds to the time between polls, for
     conditions that are costly to check. The exceptions in `despite` mean "not yet". If a callback can
     describe what is still missing, pass it to wait_until() directly, which puts the description in the error.
     """
-    results: list[_T] = []
+    results: list[T] = []
     polls = itertools.count()
 
     def missing() -> str:

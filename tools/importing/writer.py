@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import chain
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 import hiredis
 
@@ -27,7 +27,6 @@ from starling.tools.lib.nodes.replicas import needed_replicas
 from starling.tools.lib.nodes.retry import RETRY_S, UnstableClusterError, is_transient
 from starling.tools.lib.nodes.saving import await_save
 
-_T = TypeVar("_T")
 _TIMEOUT_S = 30.0
 _WAIT_MS = 500
 _COMMANDS_PER_REQUEST = 1000
@@ -67,11 +66,11 @@ class Writers(Sender):
     def close(self) -> None:
         self._opened.close()
 
-    def _submit(self, number: int, work: Callable[[Client], _T]) -> Future[_T]:
+    def _submit[T](self, number: int, work: Callable[[Client], T]) -> Future[T]:
         # After an error or an interruption, the thread may still be using the connection.
         return self._pools[number].submit(work, self.clients[number])
 
-    def each(self, work: Callable[[Client], _T]) -> list[_T]:
+    def each[T](self, work: Callable[[Client], T]) -> list[T]:
         """Runs `work` for all primaries at once."""
         return [future.result() for future in [self._submit(at, work) for at in range(len(self.shards))]]
 

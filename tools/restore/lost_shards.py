@@ -86,7 +86,7 @@ class Survivors(Nodes):
             )
         if layout.uncovered != self._uncovered:
             raise UnstableClusterError(layout.describe_uncovered())
-        layout.shards = [*map(self._with_part, layout.shards, self._parts(layout.shards))]
+        layout.shards = [*map(self._with_part, layout.shards, self._parts(layout.shards), strict=False)]
         return layout
 
     def _parts(self, shards: list[Shard]) -> list[set[int]]:

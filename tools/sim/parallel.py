@@ -8,17 +8,13 @@ import signal
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from queue import SimpleQueue
-from typing import TypeVar
 
 from starling.tools.lib.console.interrupts import signals_deferred
 
-_Job = TypeVar("_Job")
-_Result = TypeVar("_Result")
 
-
-def run_jobs(
-    work: Callable[[_Job], _Result], jobs: Sequence[_Job], *, workers: int | None = None
-) -> Iterator[_Result]:
+def run_jobs[Job, Result](
+    work: Callable[[Job], Result], jobs: Sequence[Job], *, workers: int | None = None
+) -> Iterator[Result]:
     """Runs `work` on each job in worker processes, and yields the results in completion order."""
     count = min(workers or os.cpu_count() or 1, len(jobs))
     if count <= 1:
@@ -29,7 +25,7 @@ def run_jobs(
     context = multiprocessing.get_context("spawn")
     others = set(multiprocessing.active_children())
     # as_completed() locks all futures at once. Ctrl-C could leave them locked, and the pool would hang.
-    finished: SimpleQueue[Future[_Result]] = SimpleQueue()
+    finished: SimpleQueue[Future[Result]] = SimpleQueue()
     with ProcessPoolExecutor(count, mp_context=context, initializer=_exit_on_ctrl_c) as pool:
         try:
             with signals_deferred():

@@ -9,7 +9,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from statistics import mean
-from typing import Annotated, NoReturn, TypeVar
+from typing import Annotated, NoReturn
 
 import typer
 from rich.console import Console
@@ -59,8 +59,6 @@ from starling.tools.sim.verdicts.run import try_verdicts
 
 app = typer.Typer()
 
-_Item = TypeVar("_Item")
-_Outcome = TypeVar("_Outcome", bound=HistoryOutcome | Pair)
 
 _HISTORY_KINDS = [name for name in NAMES if name not in SELF_MANAGING]
 _AUTOPILOT_KINDS = [name for name in NAMES if name not in BY_HAND]
@@ -144,7 +142,7 @@ Archive = Annotated[
 Brief = Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")]
 
 
-def progress(items: Iterable[_Item], total: int, what: str) -> Iterator[_Item]:
+def progress[Item](items: Iterable[Item], total: int, what: str) -> Iterator[Item]:
     """Yields the items while showing a progress bar on stderr."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
@@ -456,15 +454,15 @@ def _show_hits(title: str, hits: Counter[str]) -> None:
     say(*(f"{label}: {', '.join(counts)}" for label, counts in groups.items() if counts))
 
 
-def _search(
+def _search[Found: HistoryOutcome | Pair](
     name: str,
-    work: Callable[[int], _Outcome],
+    work: Callable[[int], Found],
     seeds: range,
     workers: int,
     timeline: bool,
     brief: bool,
     as_json: bool,
-) -> tuple[list[_Outcome], list[_Outcome]]:
+) -> tuple[list[Found], list[Found]]:
     """Runs the seeds and, except for JSON, prints the failures. Returns all outcomes, and the failed ones."""
     results, found = run_jobs(work, seeds, workers=workers), []
     for outcome in results if brief and not as_json else progress(results, len(seeds), name):

@@ -43,7 +43,7 @@ class Autopilot:
                 status = read_status(node.admin, with_members=True)
             except UnsupportedError:
                 return
-            except (UnreachableError, ServerError):
+            except UnreachableError, ServerError:
                 continue
             yield node, status
             if not status.is_managed and len(status.members) > 1:

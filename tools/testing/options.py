@@ -164,5 +164,5 @@ def _requirement(option: Field[Any], value: object) -> str:
 def _is_program(command: str) -> bool:
     try:
         return shutil.which(shlex.split(command)[0]) is not None
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return False

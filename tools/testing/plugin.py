@@ -195,7 +195,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None]:
     """Resets the shared cluster and server for the next test, after this test's fixtures are torn down."""
     shared = getattr(item, "funcargs", {}).get(_SHARED)
     started = item.config.stash.get(_STARTED, None)

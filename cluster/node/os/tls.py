@@ -153,11 +153,8 @@ def _choose_ciphers(context: ssl.SSLContext, options: ServerOptions) -> None:
         except ssl.SSLError as error:
             raise TlsError(f"Failed to configure ciphers: {options.tls_ciphers}") from error
     if options.tls_ciphersuites:
-        choose = getattr(context, "set_ciphersuites", None)
-        if choose is None:
-            raise TlsError("Failed to configure ciphersuites: this Python cannot set TLS 1.3 ciphersuites")
         try:
-            choose(options.tls_ciphersuites)
+            context.set_ciphersuites(options.tls_ciphersuites)
         except ssl.SSLError as error:
             raise TlsError(f"Failed to configure ciphersuites: {options.tls_ciphersuites}") from error
     if options.tls_dh_params_file:

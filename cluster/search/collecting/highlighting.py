@@ -22,12 +22,10 @@ from starling.cluster.search.words import CONTROLS, SEPARATORS, WIDE_SPACE, piec
 from starling.cluster.spec.errors import CommandError
 
 _WORD = re.compile(
-    rb"%b|(?:(?>[^\\%b\xc2\xe1-\xe3\xef]++|(?!%b)[\xc2\xe1-\xe3\xef]|\\(?:(?!%b)[^%b])?))++"
+    rb"%b|(?:[^\\%b\xc2\xe1-\xe3\xef]++|(?!%b)[\xc2\xe1-\xe3\xef]|\\(?:(?!%b)[^%b])?)++"
     % (WIDE_SPACE, re.escape(SEPARATORS), WIDE_SPACE, WIDE_SPACE, re.escape(CONTROLS))
 )
-"""It also matches a wide space, which has no word, so that no match starts within one. Without the atomic
-group, early releases of Python 3.11 consume what a failed lookahead has read.
-"""
+"""It also matches a wide space, which has no word, so that no match starts within one."""
 _WORD_BYTES = 300
 _SHORT_BYTES = 1 << 16
 _BYTES_PER_WORK = 64

@@ -240,7 +240,7 @@ def test_a_start_with_a_failing_call_serves_all_data_or_none_and_destroys_nothin
         errors.fail(error, ALL_CALLS, skip=skip, times=1)
         try:
             host.start()
-        except (StartError, OSError, MemoryError):
+        except StartError, OSError, MemoryError:
             host.crash()
         cluster.simulation.run_for(10)
         errors.clear()

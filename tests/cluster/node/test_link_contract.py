@@ -61,9 +61,9 @@ class SocketRig:
         try:
             while data := self.sock.recv(1 << 16):
                 self.output += data
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             return
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             pass
         self.has_ended = True
         self.close()

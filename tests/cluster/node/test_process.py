@@ -263,7 +263,7 @@ def test_debug_subcommands_restart_or_crash_the_process(start: Start) -> None:
 
 
 COLLECTOR_WORKLOAD = """
-import gc, sys, weakref
+import gc, weakref
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.process import _limit_gc
 
@@ -271,12 +271,10 @@ class Cycle:
     def __init__(self):
         self.itself = self
 
-if sys.argv[1] == "ignored":
-    gc.get_threshold = lambda: (5000, 2, 0)
 world, data, old = OsWorld(), [], [Cycle()]
 gc.collect()
 old = weakref.ref(old.pop())
-_limit_gc(world)
+_limit_gc()
 young = weakref.ref(Cycle())
 
 def grow():
@@ -292,9 +290,8 @@ assert old(), "old objects were scanned"
 """
 
 
-@pytest.mark.parametrize("third_threshold", ["native", "ignored"])
-def test_garbage_collections_free_young_cycles_and_scan_no_old_objects(third_threshold: str) -> None:
-    subprocess.run([sys.executable, "-c", COLLECTOR_WORKLOAD, third_threshold], check=True, timeout=60)
+def test_garbage_collections_free_young_cycles_and_scan_no_old_objects() -> None:
+    subprocess.run([sys.executable, "-c", COLLECTOR_WORKLOAD], check=True, timeout=60)
 
 
 def test_version_and_help_flags_print_and_exit(capsys: pytest.CaptureFixture[str]) -> None:

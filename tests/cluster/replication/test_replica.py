@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from typing import TypeVar
 from unittest.mock import Mock
 
 import pytest
@@ -33,8 +32,6 @@ HISTORY = "a" * 40
 OTHER = "b" * 40
 SET = encode_command([b"SET", b"k", b"v"])
 GETACK = encode_command([b"REPLCONF", b"GETACK", b"*"])
-
-_E = TypeVar("_E", bound=Effect)
 
 
 class Link:
@@ -83,7 +80,7 @@ class Link:
         return self
 
 
-def only(effects: list[Effect], kind: type[_E]) -> list[_E]:
+def only[E: Effect](effects: list[Effect], kind: type[E]) -> list[E]:
     return [each for each in effects if isinstance(each, kind)]
 
 

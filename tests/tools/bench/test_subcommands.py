@@ -27,12 +27,12 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.slow
 
 
-def one_row(plan: Plan) -> Generator[Row, None, None]:
+def one_row(plan: Plan) -> Generator[Row]:
     readings = {program.name: Reading("PING", 50.0 * at) for at, program in enumerate(plan.programs, 1)}
     yield Row("PING", "/s", [readings])
 
 
-def failing(plan: Plan) -> Generator[Row, None, None]:
+def failing(plan: Plan) -> Generator[Row]:
     yield from one_row(plan)
     raise AdminError("no luck today")
 
@@ -102,7 +102,7 @@ def test_a_full_run_for_a_page_has_the_cluster_sections_and_no_time_limit(
 ) -> None:
     deadlines_s = []
 
-    def record(plan: Plan) -> Generator[Row, None, None]:
+    def record(plan: Plan) -> Generator[Row]:
         deadlines_s.append(plan.deadline_s)
         yield from one_row(plan)
 
@@ -181,7 +181,7 @@ def _runs_in(process: psutil.Process, folder: Path) -> bool:
 def test_keys_sizes_the_memory_and_snapshots_sections(starling, monkeypatch: pytest.MonkeyPatch) -> None:
     plans: list[Plan] = []
 
-    def record(plan: Plan) -> Generator[Row, None, None]:
+    def record(plan: Plan) -> Generator[Row]:
         plans.append(plan)
         yield from one_row(plan)
 

@@ -69,7 +69,7 @@ def test_bad_arguments_are_explained(args: str, message: str, starling) -> None:
     assert message in " ".join(starling("bench", *shlex.split(args), code=2).err.replace("│", " ").split())
 
 
-def one_row(plan: Plan) -> Generator[Row, None, None]:
+def one_row(plan: Plan) -> Generator[Row]:
     readings = {program.name: Reading("any", 2.0 * at, " us") for at, program in enumerate(plan.programs, 1)}
     yield Row("any", " us", [readings], "ping")
 

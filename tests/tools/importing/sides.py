@@ -79,7 +79,7 @@ def redis_cluster(launch, kind, replicas=1, *args):
     options = "--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--repl-diskless-sync-delay", "0"
     servers = [launch(kind, *options, *args, config="") for _ in range(3 + 3 * replicas)]
     addresses = [(HOST, server.port) for server in servers]
-    roles = [*map(Assignment, addresses, even_shares(3))]
+    roles = [*map(Assignment, addresses, even_shares(3), strict=False)]
     roles += [Assignment(address, primary=addresses[at % 3]) for at, address in enumerate(addresses[3:])]
     with closing(Clients(NO_AUTH)) as clients:
         form(roles, {address: clients[address] for address in addresses})

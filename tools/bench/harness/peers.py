@@ -59,7 +59,7 @@ def _version(name: str, path: str) -> tuple[int, ...]:
     """Returns a server's version, or () if it does not run. Valkey's `redis-server` link is no Redis."""
     try:
         text = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=60).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ()
     match = re.search(r"v=(\d+)\.(\d+)\.(\d+)", text)
     return tuple(map(int, match.groups())) if match and (name != "Redis" or name in text) else ()

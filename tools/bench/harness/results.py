@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 from statistics import median
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol, TypeAlias
 
 from starling.tools.bench.harness.servers import BUILDS, STARLING, Program
 from starling.tools.lib.errors import AdminError
@@ -79,10 +79,6 @@ class Named(Protocol):
     def name(self) -> str: ...
 
 
-Measured = TypeVar("Measured", bound=Named)
-_T = TypeVar("_T")
-
-
 @dataclass(frozen=True)
 class Row:
     """One row of the results table: one metric, measured repeatedly on all servers. `rounds` has one entry
@@ -141,7 +137,7 @@ class Row:
         return median(ratios) if ratios else None
 
 
-Rows: TypeAlias = Generator[Row, None, None]
+Rows: TypeAlias = Generator[Row]
 """The result rows of a group of benchmarks, yielded as they are measured."""
 
 
@@ -161,23 +157,27 @@ def row_of(row_id: str, unit: str, *rounds: Mapping[str, float]) -> Row:
 
 
 @contextmanager
-def side_by_side(servers: Iterable[AbstractContextManager[Measured]]) -> Iterator[list[Measured]]:
+def side_by_side[Measured: Named](
+    servers: Iterable[AbstractContextManager[Measured]],
+) -> Iterator[list[Measured]]:
     """Runs all the servers or clusters during the block."""
     with ExitStack() as stack:
         yield [stack.enter_context(each) for each in servers]
 
 
-def alternate(plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], _T]) -> list[dict[str, _T]]:
+def alternate[Measured: Named, T](
+    plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], T]
+) -> list[dict[str, T]]:
     """Measures every server with the `read` callback in each round, so that machine noise affects them alike.
     Only the first round starts after `plan.deadline_s`.
     """
-    found: list[dict[str, _T]] = []
+    found: list[dict[str, T]] = []
     while not found or (len(found) < plan.rounds and time.monotonic() < plan.deadline_s):
         found.append({server.name: read(server) for server in servers})
     return found
 
 
-def run_rounds(
+def run_rounds[Measured: Named](
     plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], Sequence[Reading]]
 ) -> list[Row]:
     """Like alternate(), but returns one row per metric. `read` must return the same metrics in the same order

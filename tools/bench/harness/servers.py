@@ -111,7 +111,7 @@ def _kill_processes_in(folder: Path) -> None:
     def runs_there(process: psutil.Process) -> bool:
         try:
             return Path(process.cwd()).is_relative_to(folder)
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             return False
 
     found = [process for process in psutil.process_iter() if runs_there(process)]
@@ -168,7 +168,7 @@ def unsharded_options(first: int, port: int) -> list[str]:
 def form_cluster(*primaries: RunningServer, replicas: Sequence[RunningServer] = ()) -> None:
     """Shares the slots evenly, gives the first primary the replicas, and waits for a healthy cluster."""
     clients = {each.client.address: each.client for each in (*primaries, *replicas)}
-    roles = [*map(Assignment, clients, even_shares(len(primaries)))]
+    roles = [*map(Assignment, clients, even_shares(len(primaries)), strict=False)]
     form(roles + [Assignment(each.client.address, primary=roles[0].address) for each in replicas], clients)
 
 

@@ -90,7 +90,7 @@ def _cluster(program: Program, replicas: int, *extra: str) -> Iterator[list[Node
         for node in nodes:
             node.wait_until_serving()
         clients = {node.admin.address: node.admin for node in nodes}
-        roles = [*map(Assignment, clients, SHARES)]
+        roles = [*map(Assignment, clients, SHARES, strict=False)]
         for index, address in enumerate([*clients][len(SHARES) :]):
             primary = roles[index % len(SHARES)].address if index < replicas else None
             roles.append(Assignment(address, primary=primary))

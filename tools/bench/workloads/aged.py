@@ -76,8 +76,6 @@ def _measure(aging: Aging, targets: Sequence[Target]) -> dict[str, dict[str, flo
 def _prepare(aging: Aging, client: Client) -> int:
     """Empties and configures a server, and returns its `used_memory`."""
     _live_bytes(client)
-    # Python 3.11 keeps the first 2,000 tuples of 20 items that are freed, and never reuses them.
-    client.call_all([("EXISTS", *["key"] * 20)] * 2000)
     start_defragmenting(client)
     client.call_all([("FLUSHALL", "SYNC"), ("MEMORY", "PURGE")])
     used = _used_bytes(client)

@@ -98,7 +98,7 @@ def encoded(data: Dataset) -> Iterable[Chunk]:
 
 def fresh_targets(
     programs: Sequence[Program], count: int, *, standalone: bool = False
-) -> Generator[list[Target], None, None]:
+) -> Generator[list[Target]]:
     """Yields a new server of each program `count` times, and stops them when the next are asked for. Each is
     a cluster of one node, unless `standalone`.
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing
 from functools import partial
 from hashlib import sha256
 from ipaddress import ip_address
-from typing import Any, TypeVar
+from typing import Any
 
 from starling.protocol.archiving import POINT_OPTION, NodeState
 from starling.tools.lib.archiver.opening import Cluster
@@ -33,7 +33,6 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import discard, temporary_space
 from starling.tools.lib.nodes.layout import Nodes
 
-_T = TypeVar("_T")
 Spawn = Callable[[Callable[[], Any]], Future[Any]]
 
 _HANDSHAKE_S = 2.0
@@ -147,7 +146,7 @@ class Connections:
             on_failure.pop_all()
         return Copy(file, position, file.tell(), digest.hexdigest())
 
-    def use_storage(self, objects: Objects, job: Callable[[Objects], _T]) -> Future[_T]:
+    def use_storage[T](self, objects: Objects, job: Callable[[Objects], T]) -> Future[T]:
         return self._spawn(partial(job, objects))
 
 
@@ -164,7 +163,7 @@ def node_state(client: Client, lag: int | str) -> NodeState:
     except ServerError as error:
         if error.code != "ERR" or "starling_version" in info(client, "server"):
             raise
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         pass
     raise AdminError(f"{show(client.address)} cannot be archived: it is not Starling")
 

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import TypeVar
 
 from starling.tools.lib.archiver.clock import Clock
 from starling.tools.lib.archiver.outside import Now, Outside
 from starling.tools.lib.archiver.warning_log import WarningLog
 from starling.tools.lib.archives.objects import Objects
 from starling.tools.lib.errors import AdminError
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,11 +21,11 @@ class Context:
     clock: Clock
     warnings: WarningLog
 
-    def use_storage(self, job: Callable[[Objects], _T]) -> Future[_T]:
+    def use_storage[T](self, job: Callable[[Objects], T]) -> Future[T]:
         return self.outside.use_storage(self.objects, job)
 
 
-def failure_of(result: Future[_T]) -> str:
+def failure_of[T](result: Future[T]) -> str:
     """Returns why a finished request has failed, or "". Any other exception is a bug, and is raised."""
     try:
         result.result()

@@ -6,15 +6,13 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import BinaryIO, NamedTuple, Protocol, TypeVar
+from typing import BinaryIO, NamedTuple, Protocol
 
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.archives.objects import Objects
 from starling.tools.lib.bulk.reading.snapshot import Position
 from starling.tools.lib.client.connection import Address
 from starling.tools.lib.nodes.topology import Member
-
-_T = TypeVar("_T")
 
 
 @dataclass(slots=True)
@@ -68,7 +66,7 @@ class Outside(Protocol):
     def copy_shard(self, address: Address, after: Position, is_wanted: Callable[[], bool]) -> Future[Copy]:
         """Takes a snapshot of that history, at or after the position."""
 
-    def use_storage(self, objects: Objects, job: Callable[[Objects], _T]) -> Future[_T]: ...
+    def use_storage[T](self, objects: Objects, job: Callable[[Objects], T]) -> Future[T]: ...
 
     def token(self) -> str:
         """Returns random letters and digits for a name."""

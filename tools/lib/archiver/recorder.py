@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Future
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.archiver.audit import Audit, Needs
@@ -34,8 +34,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.spool import Spool
 from starling.tools.lib.nodes.slots import show_slots
 
-_T = TypeVar("_T")
-_Steps = Generator[None, None, _T]
+type _Steps[T] = Generator[None, None, T]
 """Yields to wait for the next tick."""
 
 _POINT_BYTES = 32 << 20

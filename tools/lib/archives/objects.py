@@ -8,7 +8,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from hashlib import sha256
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from starling.tools.lib.archives import names, segments
 from starling.tools.lib.archives.names import LOG, MERGED, RETENTION
@@ -17,7 +17,6 @@ from starling.tools.lib.archives.segments import DamagedError, Segments, Summary
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.storage.locations import ARCHIVE_NAME, Entry, Location
 
-_T = TypeVar("_T", Segments, Summary)
 Map = Callable[[Callable[[Any], Any], Sequence[Any]], list[Any]]
 """Calls a function for each item, possibly for several at once."""
 
@@ -95,7 +94,7 @@ def read_description(location: Location) -> tuple[str, int] | None:
                 f"and this release reads the versions up to {segments.VERSION}"
             )
         return str(members["id"]), members["version"]
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (ValueError, TypeError, KeyError) as error:
         raise BadObjectError(f"{location}/{ARCHIVE_NAME}", str(error)) from error
@@ -188,8 +187,10 @@ class Objects:
         with damage_of(extent.name):
             return self._checked(whole := segments.decode(self._read(extent.name)), whole.summary, extent)
 
-    def read_all(self, read: Callable[[Extent], _T], extents: Sequence[Extent]) -> list[_T | BadObjectError]:
-        def attempt(extent: Extent) -> _T | BadObjectError:
+    def read_all[T: (Segments, Summary)](
+        self, read: Callable[[Extent], T], extents: Sequence[Extent]
+    ) -> list[T | BadObjectError]:
+        def attempt(extent: Extent) -> T | BadObjectError:
             try:
                 return read(extent)
             except BadObjectError as error:
@@ -197,7 +198,7 @@ class Objects:
 
         return self.map(attempt, extents)
 
-    def _checked(self, result: _T, summary: Summary, extent: Extent) -> _T:
+    def _checked[T: (Segments, Summary)](self, result: T, summary: Summary, extent: Extent) -> T:
         if (summary.archive, summary.first, summary.last) != (self.identity, extent.first, extent.last):
             raise DamagedError("it belongs to another archive or position")
         return result

@@ -143,7 +143,7 @@ def owners(shards: Sequence[ShardPoint]) -> list[Share]:
     """As in the cluster, the claim with the highest config epoch wins. A stale one loses a tie."""
     ranked = sorted(shards, key=lambda each: (-each.state.config_epoch, each.is_stale, -each.read_ms))
     claims = tuple(tuple(map(tuple, each.state.slots)) for each in ranked)
-    return [*map(Share, ranked, _won(claims))]
+    return [*map(Share, ranked, _won(claims), strict=False)]
 
 
 @lru_cache(maxsize=4)

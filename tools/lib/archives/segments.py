@@ -8,13 +8,12 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from compression import zstd
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
 from struct import Struct
 from typing import Any, NamedTuple
-
-import zstandard
 
 from starling.tools.lib.archives import version_1
 from starling.tools.lib.archives.points import Point
@@ -30,6 +29,10 @@ _PREFIXES = {_MAGIC: Struct("<8sIII"), version_1.MAGIC: Struct("<8sI")}
 _CHECKSUM_BYTES = 32
 _LINE_BYTES_MAX = 256 << 20
 _CHUNK_BYTES = 1 << 20
+_CHECKED: dict[int, int] = {
+    zstd.CompressionParameter.compression_level: 1,
+    zstd.CompressionParameter.checksum_flag: 1,
+}
 
 
 class DamagedError(Exception):
@@ -154,7 +157,7 @@ class Builder:
 
 class _Compressed:
     def __init__(self) -> None:
-        self._compressor = zstandard.ZstdCompressor(level=1).compressobj()
+        self._compressor = zstd.ZstdCompressor(level=1)
         self._parts: list[bytes] = []
 
     def write(self, lines: Iterable[bytes]) -> int:
@@ -229,24 +232,23 @@ def _lines(frames: bytes) -> Iterator[bytes]:
             yield line
 
 
-def _read(body: io.BufferedReader, size: int) -> bytes:
+def _read(body: zstd.ZstdFile, size: int) -> bytes:
     if len(data := body.read(size)) < size:
         raise DamagedError("its pieces have the wrong size")
     return data
 
 
 def _compress(data: bytes) -> bytes:
-    return zstandard.ZstdCompressor(level=1, write_checksum=True).compress(data)
+    return zstd.compress(data, options=_CHECKED)
 
 
-def _reader(frames: bytes) -> io.BufferedReader:
-    stream: Any = zstandard.ZstdDecompressor().stream_reader(frames, read_across_frames=True)
-    return io.BufferedReader(stream)
+def _reader(frames: bytes) -> zstd.ZstdFile:
+    return zstd.ZstdFile(io.BytesIO(frames))
 
 
 @contextmanager
 def _as_damage() -> Iterator[None]:
     try:
         yield
-    except (zstandard.ZstdError, ValueError, TypeError, LookupError, AttributeError) as error:
+    except (zstd.ZstdError, EOFError, ValueError, TypeError, LookupError, AttributeError) as error:
         raise DamagedError(f"its contents are invalid: {error}") from error

@@ -78,7 +78,7 @@ def numeric(address: Address) -> list[Address]:
     """
     try:
         found = socket.getaddrinfo(*address, type=socket.SOCK_STREAM)
-    except (socket.gaierror, UnicodeError):  # Python raises UnicodeError for a name that is too long.
+    except socket.gaierror, UnicodeError:  # Python raises UnicodeError for a name that is too long.
         return []
     return sorted(((str(sockaddr[0]), address[1]) for *_, sockaddr in found), key=lambda one: ":" in one[0])
 

@@ -5,12 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from starling.tools.lib.client.connection import Client, LoadingError, ServerError, info, show
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
-
-_T = TypeVar("_T")
 
 LOAD_STALL_S = 60.0
 """when_loaded() gives up on a node whose load makes no progress for this long."""
@@ -65,15 +62,15 @@ def sleep_unless(should_stop: Callable[[], bool], duration_s: float) -> None:
         time.sleep(_POLL_S)
 
 
-def await_result(
+def await_result[T](
     what: str,
-    call: Callable[[], _T],
+    call: Callable[[], T],
     is_temporary: Callable[[AdminError], bool],
     timeout_s: float,
     report: Callable[[str], None] | None,
-) -> _T:
+) -> T:
     """Like wait_until(), but returns the result of `call`, which is repeated after a temporary error."""
-    results: list[_T] = []
+    results: list[T] = []
 
     def attempt() -> str:
         try:
@@ -88,7 +85,7 @@ def await_result(
     return results[0]
 
 
-def when_loaded(call: Callable[[], _T], report: Callable[[str], None] | None = None) -> _T:
+def when_loaded[T](call: Callable[[], T], report: Callable[[str], None] | None = None) -> T:
     """Returns the result of `call`, which is repeated for as long as a node replies LOADING.
 
     Any node can reply so, after a restart or during a full sync. Raises WaitTimeoutError if the load stalls.

@@ -19,7 +19,7 @@ def is_gzipped(path: Path) -> bool:
         return file.read(len(_MAGIC)) == _MAGIC
 
 
-def read_chunks(path: Path, chunk_bytes: int) -> Generator[bytes, None, None]:
+def read_chunks(path: Path, chunk_bytes: int) -> Generator[bytes]:
     """Yields the file's content, decompressed if necessary. Raises DamagedGzipError or OSError."""
     try:
         with gzip.open(path) if is_gzipped(path) else path.open("rb") as file:

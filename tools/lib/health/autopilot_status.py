@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, fields
-from typing import Any, TypeVar
+from typing import Any
 
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.tools.lib.client.connection import Address, Client, ServerError, numeric, parse_address, show
@@ -12,7 +12,6 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.findings import Finding, Severity
 from starling.tools.lib.nodes.index_usage import IndexUsage
 
-_T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
 _LISTED_MAX = 4
 NODE_TIMEOUT_S = 3.0
 """How long one node may take to report its status."""
@@ -249,5 +248,7 @@ def _decoded(value: Any) -> Any:
     return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 
-def _build(kind: type[_T], found: dict[str, Any]) -> _T:
+def _build[T: ("Shape", "StepStatus", "MemberStatus", "AutopilotStatus")](
+    kind: type[T], found: dict[str, Any]
+) -> T:
     return kind(**{each.name: found[each.name] for each in fields(kind) if each.name in found})

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from starling.tools.lib.client.connection import Access, Client, ServerError, info, parse_fields, show
 from starling.tools.lib.client.releases import is_too_old
@@ -28,7 +27,6 @@ from starling.tools.lib.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, LineCache, parse_nodes, read_view
 from starling.tools.lib.settings.state import read_settings
 
-_T = TypeVar("_T")
 _THREADS_MAX = 32
 _TIMEOUT_S = 5.0
 _FLAGGED_TIMEOUT_S = 1.0
@@ -64,16 +62,16 @@ def read_report(client: Client, access: Access, *, allows_redis: bool = False) -
     return ClusterReport(status, nodes, silent)
 
 
-def ask_members(
+def ask_members[T](
     entry: Client,
     access: Access,
     status: AutopilotStatus,
     members: Iterable[MemberStatus],
-    read: Callable[[Client, MemberStatus], _T],
-) -> tuple[dict[str, _T], dict[str, str]]:
+    read: Callable[[Client, MemberStatus], T],
+) -> tuple[dict[str, T], dict[str, str]]:
     """Calls `read` for the members in parallel. Returns the results and the errors by id."""
 
-    def ask(member: MemberStatus) -> tuple[str, _T | AdminError]:
+    def ask(member: MemberStatus) -> tuple[str, T | AdminError]:
         address = entry.address if member.id == status.myself else member.address
         if not all(address):
             return member.id, AdminError(f"{member.name} has no known address")

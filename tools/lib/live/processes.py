@@ -29,7 +29,7 @@ def process_of(client: Client, pid: int) -> Process | None:
         for connection in process.net_connections("tcp"):
             if connection.raddr and (_plain(connection.laddr), _plain(connection.raddr)) == (theirs, ours):
                 return process
-    except (psutil.Error, ValueError):
+    except psutil.Error, ValueError:
         return None
     return None
 

@@ -104,7 +104,7 @@ def _read(node_dir: NodeDir, nodes_conf: Callable[[NodeDir], Path]) -> SavedView
         with suppress(OSError):
             saved = newest(saved, Path(f"{path}{RECENT_SUFFIX}").read_bytes())
         return parse(decode_text(saved))
-    except (OSError, AdminError, CorruptNodesConf):
+    except OSError, AdminError, CorruptNodesConf:
         return None
 
 

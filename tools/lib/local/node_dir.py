@@ -113,7 +113,7 @@ class NodeDir:
         """
         try:
             pid = int(self.pidfile.read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return pid if _works_in(pid, self.folder) else None
 
@@ -168,5 +168,5 @@ def _works_in(pid: int, folder: Path) -> bool:
         cwd = Path(psutil.Process(pid).cwd())
         # Compare files, not names: on macOS, names that differ in case or Unicode form are the same.
         return cwd.is_absolute() and any(folder.samefile(each) for each in (cwd, *cwd.parents))
-    except (psutil.Error, OSError, ValueError, OverflowError):
+    except psutil.Error, OSError, ValueError, OverflowError:
         return False

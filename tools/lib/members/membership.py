@@ -117,7 +117,7 @@ def _share_secret(member: Client, new_node: Client, report: Callable[[str], None
     """
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
-    except (ServerError, ValueError):
+    except ServerError, ValueError:
         return False  # Redis has no such directive, and some hosted services disable CONFIG.
     if not secret or new_node.call("CONFIG", "GET", name) == [name, secret]:
         return False

@@ -7,7 +7,6 @@ The checks use CLUSTER NODES and INFO, which every user of the tools may run, un
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from starling.tools.lib.client.connection import (
     Address,
@@ -23,7 +22,6 @@ from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.nodes.replicas import primary_of
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Member, known_ids, parse_nodes
 
-_T = TypeVar("_T")
 _ENTRY_RECONNECTS = 40
 
 
@@ -96,9 +94,9 @@ class ReplicationIdentity:
         return is_down and not self._addresses.isdisjoint(numeric(primary_of(fields)))
 
 
-def _seek(
-    client: Client, entry: Address, read: Callable[[Client], _T], is_wanted: Callable[[_T], bool]
-) -> _T:
+def _seek[T](
+    client: Client, entry: Address, read: Callable[[Client], T], is_wanted: Callable[[T], bool]
+) -> T:
     """Reads who answers. At the entry, which may be a load balancer, it reconnects to get the wanted node."""
     for _ in range(_ENTRY_RECONNECTS if client.address == entry else 0):
         if is_wanted(found := read(client)):

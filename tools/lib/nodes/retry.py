@@ -6,7 +6,6 @@ The cluster's topology is read again before each new attempt.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from starling.tools.lib.client.connection import ServerError, UnreachableError
 from starling.tools.lib.client.refusals import Refusal
@@ -14,8 +13,6 @@ from starling.tools.lib.client.waiting import await_result, wait_until
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.nodes.topology import Cluster, Member, cluster_info
-
-_T = TypeVar("_T")
 
 RETRY_S = 45.0
 """How long a failing migration or repair step is retried while it makes no progress. It is three times the
@@ -79,7 +76,7 @@ def is_unavailable(error: AdminError) -> bool:
     return is_transient(error) or (isinstance(error, ServerError) and error.code == "NOMASTERLINK")
 
 
-def await_target(step: Callable[[], _T]) -> _T:
+def await_target[T](step: Callable[[], T]) -> T:
     """Runs a step of a restore or import, repeating it while it fails for a transient reason."""
     return await_result("the target", step, is_transient, RETRY_S, say)
 

@@ -113,7 +113,7 @@ def _rename_under_lock(partial: Path, path: Path) -> None:
 def exists(location: Location, name: str) -> bool:
     try:
         next(location.read(name, 1), None)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import time
 from collections.abc import Callable, Iterator
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from starling.tools.lib.storage.interface import Entry, Location, RefusedError
 
@@ -30,7 +30,6 @@ _LASTING_CODES = (
     errno.ENOSPC,
     errno.EROFS,
 )
-_T = TypeVar("_T")
 
 
 class Retrying:
@@ -91,7 +90,7 @@ class Retrying:
     def delete(self, name: str) -> None:
         self._repeat(lambda: self._location.delete(name))
 
-    def _repeat(self, attempt: Callable[[], _T]) -> _T:
+    def _repeat[T](self, attempt: Callable[[], T]) -> T:
         failures: list[OSError] = []
         while True:
             try:

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Annotated, Any, NewType, TypeAlias, TypeVar
+from typing import Annotated, Any, NewType, TypeAlias
 
 from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHARDS_MIN
@@ -26,7 +26,6 @@ SEED_MAX = 2**63 - 1
 _STEPS = (*Phase, "claimed")
 _RUN_MS_MAX = 3_600_000
 
-_Number = TypeVar("_Number", int, float)
 Parser: TypeAlias = Callable[[str], Any]
 
 
@@ -34,8 +33,10 @@ class ScriptError(Exception):
     """A script command is invalid. The message says why."""
 
 
-def _number(kind: Callable[[str], _Number], what: str, minimum: _Number, maximum: _Number) -> Parser:
-    def parse(arg: str) -> _Number:
+def _number[Number: (int, float)](
+    kind: Callable[[str], Number], what: str, minimum: Number, maximum: Number
+) -> Parser:
+    def parse(arg: str) -> Number:
         with suppress(ValueError):
             if minimum <= (value := kind(arg)) <= maximum:
                 return value

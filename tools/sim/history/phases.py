@@ -19,11 +19,12 @@ from starling.tools.sim.history.in_flight import InFlight
 from starling.tools.sim.history.kinds import ARCHIVE, SEARCH, draw_outage, is_drawn
 from starling.tools.sim.history.machines import Fleet
 from starling.tools.sim.history.outages import Outage
+from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
 from starling.tools.sim.history.redundancy import differing_copy, misplaced_key
-from starling.tools.sim.history.runner import Preset, Result, State
+from starling.tools.sim.history.runner import Preset
 from starling.tools.sim.history.searches import check_searches, start_searches
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, Setup
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState, Setup
 from starling.tools.sim.nodes.process import SimProcess
 
 RECOVERY_MS = 30_000
@@ -69,7 +70,7 @@ def new_state(
     return state_type(fleet, kinds, list(slots), setup, any_crash, outage=outage, log=log)
 
 
-class Run(Preset[State, Result]):
+class Run[State: RunState, Result: Outcome](Preset[State, Result]):
     """A subclass forms its kind of cluster, operates it, and says when it has recovered."""
 
     _timeline_has_forming = True

@@ -5,17 +5,13 @@ from __future__ import annotations
 import gc
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from starling.tools.sim.history.machines import OTHER
 from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.state import RunState
 
-State = TypeVar("State", bound=RunState)
-Result = TypeVar("Result", bound=Outcome)
 
-
-class Preset(ABC, Generic[State, Result]):
+class Preset[State: RunState, Result: Outcome](ABC):
     """One history. Each phase may raise NotRecovered."""
 
     _state: State
@@ -41,7 +37,7 @@ class Preset(ABC, Generic[State, Result]):
     def _disturb(self) -> None:
         """Runs the faults and admin operations."""
 
-    def _check(self) -> None:
+    def _check(self) -> None:  # noqa: B027 - it is optional
         """Ends the faults, and checks that the cluster recovers, if it has to."""
 
     @abstractmethod
@@ -49,7 +45,9 @@ class Preset(ABC, Generic[State, Result]):
         """Checks what the clients have recorded, even after a failed phase."""
 
 
-def simulate(new_preset: Callable[[], Preset[State, Result]], with_timeline: bool) -> Result:
+def simulate[State: RunState, Result: Outcome](
+    new_preset: Callable[[], Preset[State, Result]], with_timeline: bool
+) -> Result:
     """Runs without the garbage collector, which would spend a quarter of the time on the nodes' slots."""
     was_enabled = gc.isenabled()
     gc.disable()

@@ -10,13 +10,12 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from starling.cluster.node.world import REFUSED, Endpoint, IdleTimes, Link
 from starling.cluster.server.host import SocketState
 from starling.tools.sim.clock import Simulation
 
-_T = TypeVar("_T")
 _RETRANSMIT_US = 200_000
 _SYN_RETRY_US = 1_000_000
 _GRACE_US = 1_000_000
@@ -205,7 +204,7 @@ class Network:
                 del table[key]
 
 
-def _bind(table: dict[tuple[str, int], _T], key: tuple[str, int], entry: _T) -> Callable[[], None]:
+def _bind[T](table: dict[tuple[str, int], T], key: tuple[str, int], entry: T) -> Callable[[], None]:
     if key in table:
         raise OSError(errno.EADDRINUSE, "Address already in use")
     table[key] = entry

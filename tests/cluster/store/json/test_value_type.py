@@ -186,7 +186,7 @@ def test_a_split_document_is_measured_from_samples_and_freed_in_steps(local, sha
 def test_defragmentation_moves_all_of_a_document_in_short_steps(local):
     database, relocator = split(local, "nested"), Relocator()
     hits = [relocator.hits for _ in defragment(database, relocator)]
-    assert max(map(int.__sub__, hits[1:], hits)) < 50
+    assert max(map(int.__sub__, hits[1:], hits, strict=False)) < 50
     assert relocator.hits > len(allocations(database.get(b"k"), 0))
 
 

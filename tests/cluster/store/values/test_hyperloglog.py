@@ -76,7 +76,7 @@ def test_raising_all_registers_is_a_union() -> None:
     left, right = sketch_of(300), new_sketch()
     for number in range(200, 400):
         add(right, b"%d" % number, SPARSE_BYTES_MAX)
-    union = bytes(map(max, hyperloglog.read_registers(left), hyperloglog.read_registers(right)))
+    union = bytes(map(max, hyperloglog.read_registers(left), hyperloglog.read_registers(right), strict=False))
     hyperloglog.raise_all(left, union, SPARSE_BYTES_MAX)
     hyperloglog.raise_all(right, union, 400)
     assert (is_sparse(left), is_sparse(right)) == (True, False)
@@ -122,7 +122,7 @@ def test_merging_keeps_the_highest_value_of_each_register() -> None:
         bytes(sketch_of(0, dense=True)[:HEADER]) + source.randbytes(DENSE_BYTES - HEADER) for _ in "ab"
     ]
     sketches.append(bytes(sketch_of(500)))
-    expected = bytes(map(max, *map(hyperloglog.read_registers, sketches)))
+    expected = bytes(map(max, *map(hyperloglog.read_registers, sketches), strict=False))
     assert reduce(hyperloglog.merge, sketches, None) == expected
 
 

@@ -19,7 +19,7 @@ PLAN = Plan((REDIS_STAND_IN,), 1, 0.1, 1)
     ("error", "reason"), [(AdminError("no luck\ntoday"), "no luck today"), (KeyError(), "KeyError")]
 )
 def test_failure_is_returned_and_keeps_the_earlier_rows(error: Exception, reason: str) -> None:
-    def rows(plan: Plan) -> Generator[Row, None, None]:
+    def rows(plan: Plan) -> Generator[Row]:
         yield Row("first", "/s", [])
         raise error
 
@@ -31,7 +31,7 @@ def test_failure_is_returned_and_keeps_the_earlier_rows(error: Exception, reason
 def test_section_is_cleaned_up_before_an_interrupt_propagates() -> None:
     ended = []
 
-    def rows(plan: Plan) -> Generator[Row, None, None]:
+    def rows(plan: Plan) -> Generator[Row]:
         try:
             yield Row("first", "/s", [])
         finally:
@@ -46,7 +46,7 @@ def test_section_is_cleaned_up_before_an_interrupt_propagates() -> None:
 
 
 def test_cleanup_failure_does_not_hide_an_interrupt() -> None:
-    def rows(plan: Plan) -> Generator[Row, None, None]:
+    def rows(plan: Plan) -> Generator[Row]:
         try:
             yield Row("first", "/s", [])
             raise KeyboardInterrupt

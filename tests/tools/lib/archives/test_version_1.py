@@ -2,11 +2,11 @@
 
 import json
 import struct
+from compression import zstd
 from dataclasses import asdict
 from hashlib import sha256
 
 import pytest
-import zstandard
 
 from starling.protocol.archiving import NodeState
 from starling.tools.lib.archives import names
@@ -52,8 +52,8 @@ def catalog_of(*points):
             "floor": 0,
         }
         header |= {"shared": "", "problem": "", "is_final": False, "pieces": []}
-        text = zstandard.compress(json.dumps(header).encode())
-        data = struct.pack("<8sI", b"STARLOG1", len(text)) + text + zstandard.compress(b"")
+        text = zstd.compress(json.dumps(header).encode())
+        data = struct.pack("<8sI", b"STARLOG1", len(text)) + text + zstd.compress(b"")
         storage[names.segments_name(number, number)] = data + sha256(data).digest()
     return Catalog(Objects(storage, "id", in_turn))
 

@@ -294,7 +294,9 @@ def test_a_backup_restores_into_another_shape(tls, tmp_path, starling, monkeypat
     stamps = [Stamp()]
     for number in range(100):
         stamps.append(stamps[-1].next(1, 0, b"%d" % number))
-    versions = map(Definitions, ([each] for each in requests), (stamps[1], stamps[100], stamps[50]))
+    versions = map(
+        Definitions, ([each] for each in requests), (stamps[1], stamps[100], stamps[50]), strict=False
+    )
     loose = [Path(shutil.copy(each, tmp_path)) for each in (tmp_path / "b").glob("*.rdb")]
     assert Inputs(loose, None).index_requests() == [requests[1]]
 

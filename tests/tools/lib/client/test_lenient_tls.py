@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography import x509
@@ -40,19 +38,6 @@ def write_bare_certificates(folder: Path) -> tuple[Path, Path, Path]:
         )
     )
     return folder / "ca.crt", folder / "node.crt", folder / "node.key"
-
-
-@pytest.fixture(autouse=True)
-def strict_defaults(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Gives older Pythons the default verification flags of Python 3.13."""
-    create = ssl.create_default_context
-
-    def create_strict(*args: Any, **kwargs: Any) -> ssl.SSLContext:
-        context = create(*args, **kwargs)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", create_strict)
 
 
 @pytest.mark.e2e

@@ -64,7 +64,7 @@ class RedisIndexes:
                     indexes[index] = self._requests(index, reply)
                 if name != index:
                     aliases.append([b"FT.ALIASADD", name, index])
-            except (LookupError, ValueError, TypeError):
+            except LookupError, ValueError, TypeError:
                 self.gaps.append(f"FT.INFO of the search index {quote_key(name)} has an unknown form")
         self.requests = [request for each in indexes.values() for request in each] + aliases
         if indexes:

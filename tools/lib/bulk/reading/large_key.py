@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TypeVar
 
 from starling.protocol.rdb import codes, versions
 from starling.protocol.rdb.decode import read_record
@@ -20,8 +19,6 @@ from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.stream_order import last_ordered_id
 from starling.protocol.rdb.streams import attach_producers, unpack_node
-
-_T = TypeVar("_T")
 
 _WINDOW_BYTES = 64 << 10
 _PIECE_BYTES = 16 << 10
@@ -56,7 +53,7 @@ class _Cursor:
     def peek(self, size: int) -> bytes:
         return os.pread(self._descriptor, size, self.offset)
 
-    def parse(self, read: Callable[[Source], _T], prefix: bytes = b"") -> _T:
+    def parse[T](self, read: Callable[[Source], T], prefix: bytes = b"") -> T:
         """Applies `read` to `prefix` and the bytes at the cursor, and advances past those that it took."""
         size = _WINDOW_BYTES
         while True:

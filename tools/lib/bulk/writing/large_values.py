@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace as changed
 from itertools import chain, count, islice
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb import producers
@@ -31,8 +31,6 @@ from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.client.connection import ServerError, as_dict
 from starling.tools.lib.client.refusals import Refusal, ignoring
 from starling.tools.lib.errors import AdminError
-
-_T = TypeVar("_T")
 
 LARGE_BYTES = 512 << 10
 """Heavier values are sent in pieces. It is half of the smallest proto-max-bulk-len."""
@@ -253,9 +251,9 @@ def _pair_bytes(pair: tuple[bytes, bytes]) -> int:
     return len(pair[0]) + len(pair[1])
 
 
-def slices(items: Iterable[_T], size: Callable[[_T], int]) -> Iterator[list[_T]]:
+def slices[T](items: Iterable[T], size: Callable[[T], int]) -> Iterator[list[T]]:
     """Splits the items into lists that each suit one request."""
-    some: list[_T] = []
+    some: list[T] = []
     total = 0
     for item in items:
         item_bytes = size(item)
