@@ -60,7 +60,8 @@ class Roles:
         """A primary that has itself become a replica has saved its own keys, or has a successor."""
         primary, slot_map = self._members.my_primary() or self._me, self._slot_map
         if not primary.is_replica and (primary.failed or not primary.owned):
-            marked = slotset.from_slots(slot_map.replicated_marks)
+            # A replica may lack the DELs of a key-by-key move. What a primary still has was never moved.
+            marked = slotset.from_slots(slot_map.replicated_marks) if self._me.is_replica else 0
             self._outbox.emit(DataOrphaned(slot_map.migration_slots | marked))
 
     def replicate_successor(self, successor: Peer, *, same_data: bool = True) -> None:

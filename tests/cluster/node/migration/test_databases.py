@@ -10,7 +10,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER
 from tests.cluster.node.migration.moving import Moving
-from tests.cluster.node.simulated import restart
+from tests.cluster.node.simulated import logged, restart
 from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
@@ -127,6 +127,18 @@ def test_a_source_keeps_the_other_databases_of_a_slot_that_was_handed_over_early
     run.until(lambda: 0 in run.source.node.core.importing)
     run.run(3000)
     assert contents(run.source) == {(1, KEY): b"1", (3, KEY): b"3"}
+
+
+def test_a_source_sets_them_aside_if_that_was_its_last_slot():
+    run = started(replicas=1, new_shard=True, appendonly="yes")
+    run.open()
+    run.finish()
+    source, target = run.target, run.source
+    run.open(source, target)
+    assert run.migrate(KEY, source=source, target=target) == b"OK"
+    assert target.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(target)) == b"OK"
+    run.until(lambda: contents(source) == {(0, KEY): b"0"})  # It has become a replica.
+    assert logged(source, "Set aside the keys of this node (2)")
 
 
 def test_a_key_is_in_doubt_only_in_its_own_database():
