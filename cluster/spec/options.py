@@ -234,7 +234,8 @@ class ServerOptions(Directives, SearchDirectives):
             value = self.value(option)
             # Beside `save ""`, a missing appendonly line would leave the value to the files in the folder.
             is_default = value == self._default(option) and (name != "appendonly" or self.save)
-            wanted = [] if is_default else option.lines(value)
+            awaits_restart = option.immutable and self.is_derived(name) and value == option.default
+            wanted = [] if is_default or awaits_restart else option.lines(value)
             yield name, [f"{name} {line}" for line in wanted]
 
     def _changeable(self, name: str) -> Option[Any]:

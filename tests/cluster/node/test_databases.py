@@ -38,6 +38,7 @@ def test_the_default_depends_on_who_manages_the_cluster():
     options.set("databases", ["8"])
     options.change({"cluster-shards": "3"})
     assert options.cluster_databases == 1  # A running node keeps its databases.
+    assert not dict(options.render())["cluster-databases"]  # CONFIG REWRITE must not make that last.
     options.set("cluster-shards", ["3"])
     assert options.cluster_databases == 8
 

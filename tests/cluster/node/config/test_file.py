@@ -230,7 +230,8 @@ def test_every_accepted_value_survives_a_rewrite(value: str) -> None:
         with suppress(ChangeRefused):
             options.change({name: value})
     text = config_file.rewritten("", options).encode(errors="surrogateescape")
-    assert load(decode_text(text)).get(DIRECTIVES) == options.get(DIRECTIVES)
+    names = DIRECTIVES.keys() - {"cluster-databases"}  # Its default follows cluster-seeds at the next start.
+    assert load(decode_text(text)).get(names) == options.get(names)
     assert "" not in options.bind
 
 
