@@ -6,7 +6,7 @@ from starling.cluster.spec.version import OLDEST_RELEASE, UPGRADE_ADVICE
 from starling.tools.lib.client.connection import show
 from starling.tools.lib.client.releases import is_too_old
 from starling.tools.lib.health.autopilot_status import MemberStatus
-from starling.tools.lib.health.findings import Finding, Kind, Severity
+from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, names
 
 OLDER_RELEASE = Kind(
@@ -20,8 +20,12 @@ OLDER_RELEASE = Kind(
 def find(report: ClusterReport) -> list[Finding]:
     if not (old := _old_members(report)):
         return []
-    text = f"{names(old)} {'run' if old[1:] else 'runs'} a release before {OLDEST_RELEASE}"
-    return [OLDER_RELEASE.found(old, f"{text}, which the nodes and tools of this release refuse")]
+    runs = f"{names(old)} {'run' if old[1:] else 'runs'}"
+    if not any(each.version for each in old):  # A cluster with several databases refuses 1.4 too.
+        remedy = Remedy("Start the refused nodes with this release")
+        return [OLDER_RELEASE.found(old, f"{runs} an older release, which the other nodes refuse", remedy)]
+    text = f"{runs} a release before {OLDEST_RELEASE}, which the nodes and tools of this release refuse"
+    return [OLDER_RELEASE.found(old, text)]
 
 
 def blocking(report: ClusterReport) -> list[Finding]:

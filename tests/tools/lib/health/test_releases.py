@@ -37,6 +37,7 @@ def test_a_refused_replica_that_does_not_answer_is_named_and_hides_nothing():
     nodes = {view[0].id: NodeReport(REFUSES_THE_REPLICA, view)}
     found, *others = diagnose(ClusterReport(status_from_view(view), nodes, {view[1].id: "does not answer"}))
     assert (found.kind.code, *found.nodes) == ("older-release", view[1].id)
+    assert "1.4" not in found.text + found.remedies[0].action  # Several databases exclude that release too.
     assert others
 
 
