@@ -32,7 +32,7 @@ _FAST_FAILOVER_SHARE = 0.75
 _DATABASES_SHARE = 0.5
 
 
-def new_state(
+def new_state[State: RunState](
     state_type: type[State],
     seed: int,
     kinds: frozenset[str],
