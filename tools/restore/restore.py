@@ -280,6 +280,8 @@ class Restore:
         survey, held = self._survey, await_target(self._target.count_keys)
         if survey.expired:
             say(f"Skipping {counted(survey.expired, 'expired key')}.")
+        if database := self._inputs.database:  # After a FLUSHDB, it is easily taken for a mere filter.
+            say(f"warning: the keys of database {database} go into database 0 of the target")
         replace = self._options.replace
         effect = ""
         if held:

@@ -143,6 +143,8 @@ def test_databases_are_kept_or_refused_or_selected(server, starling_nodes, starl
     target = server()
     starling("restore", at(target.port), path, "--yes")
     assert [contents(target.port, database=each)[b"key"][1] for each in (0, 5)] == [b"zero", b"five"]
+    conflict = starling("restore", at(target.port), path, "--yes", "--database", 5, code=1)
+    assert "warning: the keys of database 5 go into database 0" in conflict and "--replace" in conflict
     where = at(starling_nodes.entry().port)
     refusal = starling("restore", where, path, "--yes", code=1)
     assert "1 key in database 5, which the target refuses" in refusal and "`cluster-databases`" in refusal
