@@ -45,7 +45,7 @@ def test_the_stream_starts_without_a_snapshot_and_reaches_each_point():
     Raw(cluster, host).send("SELECT 2", "MULTI", "SET a 1", "SET b 2", "EXEC")
     state, stream = point(host), archiver.take()
     assert encoded("SELECT 2", "MULTI", "SET a 1", "SET b 2", "EXEC") in stream
-    assert (state.database, state.data_offset) == (2, state.offset)
+    assert (state.database, state.data_offset) == (2, archiver.start + stream.index(b"EXEC\r\n") + 6)
     assert replace(state, clock_ms=0, database=-1, data_offset=-1) == NodeState(
         True, archiver.id, archiver.start + len(stream), keys=3, slots=[[0, 16383]], archives=["prod"]
     )
