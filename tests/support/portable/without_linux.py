@@ -61,6 +61,7 @@ def install() -> None:
         module = importlib.import_module(name)
         for each in [each for each in vars(module) if re.fullmatch(pattern, each)]:
             delattr(module, each)
+    os.process_cpu_count = os.cpu_count  # On Linux, it uses sched_getaffinity().
     # These choose their implementation on import, and pytest loads them before this module.
     for name in sys.modules.keys() & {"selectors", "shutil", "tempfile"}:
         importlib.reload(sys.modules[name])
