@@ -72,8 +72,11 @@ def parse_time(text: bytes, layout: bytes) -> Value:
         return to_number(text) if text.isdigit() else None
     expanded = _DIRECTIVE.sub(lambda found: _SHORTHANDS.get(found[0], found[0]), _decoded(layout))
     text = text[: 2 * MAX_FORMAT_BYTES]
+    # Python refuses a day without a year, where C assumes 1900.
+    has_year = any(each[-1] in "YyGcx" for each in _DIRECTIVE.findall(expanded))
+    year, directive = ("", "") if has_year else ("1900", "%Y")
     try:
-        at = datetime.strptime(text.decode("latin-1"), expanded)
+        at = datetime.strptime(year + text.decode("latin-1"), directive + expanded)
     except (ValueError, re.error) as error:
         # As in C, the text may go on after the format has ended.
         before, _, rest = str(error).partition("unconverted data remains: ")

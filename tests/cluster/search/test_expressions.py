@@ -37,6 +37,7 @@ def evaluate(text: str):
         ("case(exists(@none), @none, 7)", 7),
         ("timefmt(86400, '%s %Z %%s')", b"86400 GMT %s"),
         ("parsetime('1970-01-02 and more', '%F')", 86400),
+        ("parsetime('Jan 2 and more', '%b %e') - parsetime('1900', '%Y')", 86400),
         ("parsetime('1970-01-01 02:00 +0100', '%F %R %z')", 3600),
         ("year(1e13)", None),
         pytest.param("+".join("1" * 5000), 5000, id="long"),
