@@ -1,4 +1,4 @@
-"""The definitions of search indexes in RDB files and replication streams. See docs/reference/formats.md."""
+"""The definitions of search indexes in RDB files and replication streams. See docs/internals/formats.md."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Moves three Redis 8.8 shards into four Starling shards under 5,000 mixed writes a second.
 
-STARLING_IMPORT_KEYS=5000000 gives the figures in docs/reference/import.md. They are printed, beside the time
+STARLING_IMPORT_KEYS=5000000 gives the figures in docs/internals/import.md. They are printed, beside the time
 of a backup and a restore under the same load.
 """
 

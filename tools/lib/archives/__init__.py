@@ -1,1 +1,1 @@
-"""The format of an archive, and the restore points in one. docs/reference/formats.md describes it."""
+"""The format of an archive, and the restore points in one. docs/internals/formats.md describes it."""

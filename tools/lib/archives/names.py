@@ -1,4 +1,4 @@
-"""The names of an archive's objects, which docs/reference/formats.md describes."""
+"""The names of an archive's objects, which docs/internals/formats.md describes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The encoding of the objects that hold points and streams, which docs/reference/formats.md describes.
+"""The encoding of the objects that hold points and streams, which docs/internals/formats.md describes.
 
 A new segment and a merged object have the same form, so merging only joins their parts.
 """

@@ -1,4 +1,4 @@
-"""The manifest of a backup, a stored format that docs/reference/backup.md describes."""
+"""The manifest of a backup, a stored format that docs/internals/formats.md describes."""
 
 from __future__ import annotations
 
