@@ -59,7 +59,7 @@ class Survey:
         """The keys that Starling can read, but that this target cannot hold."""
         self._inputs = inputs
         self._target = target
-        self._duplicates = Duplicates() if inputs.may_overlap else None
+        self._duplicates: Duplicates | None = None
         self._number = 0
         self._kept: list[tuple[int, Key]] | None = [] if inputs.patterns else None
         """The keys that match, unless they are too many. They spare the later passes the files."""
@@ -81,6 +81,7 @@ class Survey:
 
     def run(self, stage: Stage) -> None:
         """Raises AdminError if a file is damaged."""
+        self._duplicates = Duplicates() if self._inputs.may_overlap else None
         for file in self._inputs.files:
             file.rdb.relaxed = self._target.accepts_unknown_rdb
             file.check()
