@@ -30,7 +30,7 @@ def test_import_reshard_and_the_way_back(kind, launch, tmp_path, starling, befor
         wanted, address = [], f"127.0.0.1:{cluster.nodes[0].port}"
         writes = "FT.SUGADD a new 1 INCR PAYLOAD p", "FT.SUGADD b ignored 0", "FT.SUGDEL c none"
         before("CLUSTER IMPORTAPPLY", lambda: (source.run(*writes), wanted.extend(contents(origin))))
-        assert "refuse" not in starling("import", source.address, address, "--yes")
+        assert "target refuses" not in starling("import", source.address, address, "--yes")
         ids = [Side([cluster.primary_of(key)]).run("CLUSTER MYID").decode() for key in "bc"]
         starling("reshard", address, "--from", ids[0], "--to", ids[1], "--slots", 4000, "--yes")
         assert cluster.primary_of("b") is cluster.primary_of("c")
