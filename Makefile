@@ -47,12 +47,13 @@ wheels: ## Build a wheel in dist/ for the Python in PYTHON
 	$(PYTHON) -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
 	@ls dist/*.whl
 
-# Installs the newer Redis and Valkey releases that tests compare Starling with, and an S3 server. Needs micromamba.
+# Installs the newer Redis and Valkey releases that tests compare Starling with, an S3 server, and a Python
+# for the client libraries that do not support 3.15 yet. Needs micromamba.
 export STARLING_PEERS ?= $(HOME)/.cache/starling/peers
-peers: $(addprefix $(STARLING_PEERS)/,redis-7.2 redis-7.4 redis-8.8 valkey-9.1 seaweedfs) ## Install Redis, Valkey and an S3 server for the tests; needs micromamba
+peers: $(addprefix $(STARLING_PEERS)/,redis-7.2 redis-7.4 redis-8.8 valkey-9.1 seaweedfs python-3.14) ## Install Redis, Valkey and other programs for the tests; needs micromamba
 
 $(STARLING_PEERS)/%:
-	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst -,-server=,$*) \
+	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst python-server,python,$(subst -,-server=,$*)) \
 	    || { rm -rf $@; exit 1; }
 
 PYTEST := $(BIN)/python -m pytest --dist loadgroup

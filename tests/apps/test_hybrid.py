@@ -1,12 +1,10 @@
 """The hybrid searches of Agno and redisvl work unchanged in every kind of deployment."""
 
-import sys
-
 import pytest
 
 from starling.testing import Cluster
 from tests.apps.javascript import PROGRAMS
-from tests.apps.packages import python_environment
+from tests.apps.packages import python_environment, search_python
 from tests.support.process import output_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]
@@ -16,8 +14,8 @@ PACKAGES = "agno==3.3.7 redisvl==0.30.0 redis==8.2.1"
 
 def search(port, client_class):
     program = PROGRAMS / "search" / "use_hybrid.py"
-    environment = python_environment(PACKAGES.split()) | {"AGNO_TELEMETRY": "false"}
-    output_of(sys.executable, program, f"redis://127.0.0.1:{port}", client_class, env=environment)
+    environment = python_environment(PACKAGES.split(), python=search_python()) | {"AGNO_TELEMETRY": "false"}
+    output_of(search_python(), program, f"redis://127.0.0.1:{port}", client_class, env=environment)
 
 
 def test_on_one_node(starling_server):

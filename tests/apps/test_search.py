@@ -5,7 +5,6 @@ It repeats a step after the errors that the page lists for a failover, and fails
 """
 
 import subprocess
-import sys
 from contextlib import ExitStack, contextmanager
 
 import pytest
@@ -15,7 +14,7 @@ from redis.commands.search.query import Query
 
 from starling.testing import Cluster
 from tests.apps.javascript import PROGRAMS, javascript_environment
-from tests.apps.packages import python_environment
+from tests.apps.packages import python_environment, search_python
 from tests.apps.snippets import restricted_url, snippet, user_rules
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.local import Local
@@ -47,9 +46,13 @@ def running(title, port, parent, *, sharded=False, login="app:PASSWORD@"):
     patch = snippet(JSON_PIPELINES, sharded=True) if sharded and title in WITH_CLUSTER_CLIENT else ""
     (folder / "snippet").write_text(patch + "\n" + snippet(title, sharded=sharded))
     is_python = program.suffix == ".py"
-    environment = python_environment(PACKAGES.split()) if is_python else javascript_environment()
+    environment = (
+        python_environment(PACKAGES.split(), python=search_python())
+        if is_python
+        else javascript_environment()
+    )
     environment["REDIS_URL"] = f"redis://{login}127.0.0.1:{port}"
-    command = [sys.executable if is_python else "node", program]
+    command = [search_python() if is_python else "node", program]
     with (
         (folder / "rounds").open("w") as output,
         subprocess.Popen(
@@ -116,12 +119,14 @@ def test_redis_om_adds_a_field_as_the_restricted_user(shape):
     unindexed = indexed.replace("tags: list[str] = Field(index=True)", "tags: list[str]")
     assert unindexed != indexed
     with Cluster(**shape, node_timeout_ms=30_000, cluster_settle_ms=100) as cluster:
-        environment = python_environment(PACKAGES.split()) | {"REDIS_URL": restricted_url(cluster)}
+        environment = python_environment(PACKAGES.split(), python=search_python()) | {
+            "REDIS_URL": restricted_url(cluster)
+        }
         for code in (
             unindexed + "Product(name='Shoes', price=1, tags=['sale']).save()",
             indexed + "assert Product.find(Product.tags << ['sale']).count() == 1",
         ):
-            output_of(sys.executable, "-c", code, env=environment)
+            output_of(search_python(), "-c", code, env=environment)
 
 
 def test_the_guide_makes_a_cluster_pipeline_raise_the_errors_of_json_writes():
@@ -140,9 +145,9 @@ for method in ("set", "merge"):
 """
     with Cluster(replicas=0, write_acks=0, node_timeout_ms=30_000) as cluster:
         url = f"redis://127.0.0.1:{cluster.primary_of('a').port}"
-        environment = python_environment(PACKAGES.split()) | {"REDIS_URL": url}
+        environment = python_environment(PACKAGES.split(), python=search_python()) | {"REDIS_URL": url}
         for patch, line in (("", "[True, False]"), (snippet(JSON_PIPELINES, sharded=True), "raised")):
-            output = output_of(sys.executable, "-c", patch + program, env=environment)
+            output = output_of(search_python(), "-c", patch + program, env=environment)
             assert output.splitlines() == [line, line]
 
 
