@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, RELEASE_1_4
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, ONE_DATABASE, RELEASE_1_4
 from starling.tools.sim.nodes.network import Conditions
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
@@ -458,7 +458,7 @@ def test_after_an_upgrade_writes_do_not_wait_for_a_silent_primary_to_accept_the_
 def test_a_node_that_is_reset_does_not_take_the_switch_to_its_next_cluster():
     shard = formed()
     assert shard.replica.call("CLUSTER", "RESET", "HARD") == b"OK"
-    assert shard.replica.node.core.me.capabilities == ALL_CAPABILITIES
+    assert shard.replica.node.core.me.capabilities == ALL_CAPABILITIES | ONE_DATABASE
     assert not shard.replica.node.core.settings.write_acks
 
 
