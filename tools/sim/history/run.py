@@ -141,7 +141,8 @@ class _RunByHand(Run[RunState, Outcome]):
         return all(other.node_id in host.core.peers for host in members for other in members)
 
     def _fix(self) -> None:
-        self._admin.operator.forget_absent()
+        if not self._faults.supervisor.down:  # A node may exit only now, after an earlier SIGTERM.
+            self._admin.operator.forget_absent()
         self._admin.operator.fix()
 
     def _await_tools(self) -> None:
