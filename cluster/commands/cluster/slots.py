@@ -211,10 +211,11 @@ def _listed_database(ctx: Context, slot: int) -> Keyspace:
     """Returns the database whose keys COUNTKEYSINSLOT and GETKEYSINSLOT show.
 
     A tool such as redis-cli hands a slot over as soon as database 0 has no keys left. So in an open slot,
-    database 0 then shows the keys of the next database that has any, and MIGRATE moves those too.
+    database 0 then shows the keys of the next database that has any, and MIGRATE moves those too. A source
+    that has become a replica meanwhile does the same, or the tool would take its slot for empty.
     """
     core, databases = core_of(ctx), ctx.server.databases
-    is_open = slot in core.migrating or slot in core.importing
+    is_open = slot in core.migrating or slot in core.importing or slot in ctx.server.slot_state.marks
     if ctx.db.index or not is_open or _visible_count(ctx.db, slot) or not _keys_left(ctx, slot, databases):
         return ctx.db
     return next(each for each in databases if _keys_left(ctx, slot, [each]))

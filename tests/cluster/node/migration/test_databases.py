@@ -159,3 +159,13 @@ def test_asking_counts_only_if_the_source_lacks_the_key_in_that_database():
     assert call(run, run.target, 2, "SET", KEY, "new", asking=True) == b"OK"
     assert run.migrate(KEY) == b"OK"
     assert call(run, run.target, 1, "SET", KEY, "late", asking=True).startswith(b"MOVED")
+
+
+def test_a_source_that_has_become_a_replica_does_not_show_its_open_slot_as_empty():
+    run = started(replicas=1)
+    assert call(run, run.source, 0, "DEL", KEY) == 1
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(run.source)) == b"OK"
+    assert run.source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", id_of(run.target)) == b"OK"
+    assert run.source_replica.call("CLUSTER", "FAILOVER") == b"OK"
+    run.until(lambda: run.source.node.core.me.is_replica)
+    assert run.source.call("CLUSTER", "GETKEYSINSLOT", "0", "10") == [KEY.encode()]
