@@ -13,11 +13,15 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from starling.tools.lib.client.tls import IsolatedSocket
 from starling.tools.lib.local.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
 USES_TLS = os.environ.get("STARLING_E2E_TLS") == "1"
 _CHUNK = 1 << 16
+
+# Otherwise redis-py's write to a killed node could fail another connection of the same test.
+ssl.SSLContext.sslsocket_class = IsolatedSocket
 
 
 @cache

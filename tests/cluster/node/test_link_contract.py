@@ -13,7 +13,7 @@ import pytest
 
 from starling.cluster.node.standalone.routing.loopback import Loopback
 from starling.cluster.node.standalone.tunnel import Tunnel
-from starling.tools.lib.client.access import tls_context
+from starling.tools.lib.client.tls import tls_context
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld

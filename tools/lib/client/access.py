@@ -7,7 +7,6 @@ import getpass
 import inspect
 import os
 import re
-import ssl
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -18,6 +17,7 @@ import typer
 from starling.cluster.node.config.secret_sources import invisible_characters
 from starling.cluster.node.config.text_files import decode_text
 from starling.tools.lib.client.connection import Access, Address, ServerError, parse_address
+from starling.tools.lib.client.tls import tls_context
 from starling.tools.lib.client.urls import is_url, parse_url
 from starling.tools.lib.console.advice import Flags, use_flags
 from starling.tools.lib.console.output import print_error
@@ -37,28 +37,6 @@ _KIND = inspect.Parameter.KEYWORD_ONLY
 
 class MissingPasswordError(AdminError):
     """The subcommand needs a password, and none was given."""
-
-
-def tls_context(
-    ca_file: Path | None, certificate: Path | None, key: Path | None, *, insecure: bool = False
-) -> ssl.SSLContext:
-    """Builds a client TLS context. Like redis-cli, it verifies the certificate but not the host name.
-
-    Raises AdminError if a file cannot be loaded.
-    """
-    try:
-        context = ssl.create_default_context(cafile=ca_file)
-        context.check_hostname = False
-        # Python 3.13 turns on strict checks by default. They reject certificates that redis-cli and the nodes
-        # accept, such as a CA without a key usage extension, which is what `openssl req -x509` creates.
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        if insecure:
-            context.verify_mode = ssl.CERT_NONE
-        if certificate is not None:
-            context.load_cert_chain(certificate, key)
-    except OSError as error:
-        raise AdminError(f"cannot load the TLS certificates: {error}") from error
-    return context
 
 
 USER: TypeAlias = Annotated[

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from starling.tools.lib.client.access import tls_context
+from starling.tools.lib.client.tls import tls_context
 from starling.tools.lib.files.durable import make_folder
 
 HOSTS = ("127.0.0.1", "::1", "localhost")

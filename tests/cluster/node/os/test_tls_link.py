@@ -10,7 +10,7 @@ import pytest
 from starling.cluster.node.os import tls_link
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.world import Link
-from starling.tools.lib.client.access import tls_context
+from starling.tools.lib.client.tls import tls_context
 from tests.cluster.node.loops import Recorder, run_until
 from tests.cluster.node.os.tls_options import options
 from tests.support.certificates import Certificates

@@ -2,7 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.lib.client.access import access, tls_context
+from starling.tools.lib.client.access import access
+from starling.tools.lib.client.tls import tls_context
 from starling.tools.lib.errors import AdminError
 from tests.support.certificates import Certificates
 

@@ -1,7 +1,8 @@
-"""The tools accept the certificates that the nodes and redis-cli accept, on every Python version."""
+"""Tests the TLS connections of the tools."""
 
 from __future__ import annotations
 
+import socket
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -13,7 +14,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from starling.tools.lib.client.access import access
 from starling.tools.lib.client.connection import Client, UnreachableError
 from starling.tools.lib.local.ports import free_port
+from starling.tools.lib.local.tls import tls_files
 from tests.conftest import Start
+from tests.support.waiting import until
 
 
 def write_bare_certificates(folder: Path) -> tuple[Path, Path, Path]:
@@ -52,3 +55,27 @@ def test_a_ca_without_key_usage_is_accepted_and_still_verified(start: Start, tmp
     client.close()
     with pytest.raises(UnreachableError, match="certificate verify failed"):
         Client(("127.0.0.1", port), access(tls=True, cacert=other_ca, cert=cert, key=key)).call("PING")
+
+
+@pytest.mark.e2e
+def test_a_reset_connection_fails_no_other(start: Start, tmp_path: Path) -> None:
+    tls, port = tls_files(tmp_path), free_port()
+    flags = [arg for name, value in tls.options(port).items() for arg in (f"--{name}", value)]
+    start(*flags).wait_for("Ready to accept")
+    address = "127.0.0.1", port
+    healthy = Client(address, access(tls=True, cacert=tls.ca_file, cert=tls.certificate, key=tls.key))
+    client_id = healthy.call("CLIENT", "ID")
+    with tls.context().wrap_socket(socket.create_connection(address, 60)) as doomed:
+        doomed.sendall(b"PING\r\n")
+        assert doomed.recv(100) == b"+PONG\r\n"
+        assert healthy.call("CLIENT", "KILL", "TYPE", "normal") == 1
+
+        def has_failed():
+            try:
+                doomed.sendall(b"PING\r\n")
+            except OSError:
+                return True
+
+        until("the reset", has_failed)
+    assert healthy.pipeline([("BLPOP", "empty", "0.05"), ("CLIENT", "ID")]) == [None, client_id]
+    healthy.close()
