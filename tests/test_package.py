@@ -158,7 +158,7 @@ def test_every_route_installs_the_same_package(install: Callable[[Route], Path],
     (entry_points,) = packages.glob("*.dist-info/entry_points.txt")
     (expected,) = site_packages(install(from_zip)).glob("*.dist-info/entry_points.txt")
     assert entry_points.read_text() == expected.read_text()
-    assert os.access(install(route) / "bin/starling", os.X_OK)
+    assert all(os.access(install(route) / "bin" / name, os.X_OK) for name in ("starling", "starling-server"))
 
 
 @pytest.mark.e2e

@@ -1,4 +1,4 @@
-"""The entry point of the `starling` command.
+"""The entry points of the `starling` and `starling-server` commands.
 
 `starling node` starts a node directly. The others are listed in tools/lib/console/subcommand_table.py.
 """
@@ -39,6 +39,11 @@ def main(argv: list[str] | None = None) -> int:
         print_version()
         return 0
     return interruptible(lambda: _run_subcommand(args, owns_process=argv is None))
+
+
+def server() -> int:
+    """Runs `starling node`, for tools that take the path of one program in place of redis-server."""
+    return main(["node", *sys.argv[1:]])
 
 
 def _hide_arguments(args: list[str]) -> None:
