@@ -16,6 +16,7 @@ from starling.protocol.search_definitions import NO_STAMP, Definitions, Stamp
 
 if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
+    from starling.cluster.search.indexing.unindexed import Unindexed
     from starling.cluster.search.schema import Schema
 
 
@@ -79,6 +80,13 @@ class Catalog(KeyObserver):
         loading = sum(each.is_loading for each in builds)
         seconds = max(((now_ms - each.began_ms) // 1000 for each in builds), default=0)
         return Totals(*self._sums, len(builds), loading, self.builds.percent(), seconds)
+
+    def unindexed(self) -> Iterator[tuple[Index, Unindexed]]:
+        for index in self.indexes.values():
+            from starling.cluster.search.indexing.unindexed import unindexed
+
+            if found := unindexed(index, self._environment.database):
+                yield index, found
 
     def _count(self, index: Index) -> None:
         old_bytes, old_documents, old_failures = self._counts.pop(index, (0, 0, 0))
