@@ -13,7 +13,8 @@ from textual.screen import ModalScreen
 from textual.widgets import Footer, Static
 
 from starling.tools.lib.console.units import counted
-from starling.tools.lib.health.findings import Finding, Severity, worst
+from starling.tools.lib.health.findings import Finding, Severity, of_kinds, worst
+from starling.tools.lib.health.slots import MIGRATION_RUNNING
 
 _SHOWN_MAX = 3
 _REFRESH_S = 1.0
@@ -30,7 +31,8 @@ def headline(findings: Sequence[Finding] | None) -> Text:
         return Text("checking", "dim")
     severity = worst(findings)
     if severity is Severity.INFO:
-        return Text("healthy", "bold green")
+        is_moving = of_kinds(findings, MIGRATION_RUNNING)
+        return Text("moving slots", _STYLES[severity]) if is_moving else Text("healthy", "bold green")
     count = counted(sum(each.severity is severity for each in findings), severity.label)
     return Text("needs an operator" if severity is Severity.CRITICAL else count, _STYLES[severity])
 
@@ -51,8 +53,8 @@ def _in_full(finding: Finding) -> Text:
     for index, remedy in enumerate(finding.remedies):
         label = "Then" if remedy.follows else "Or" if index else "Do"
         text.append(f"\n  {label}: {remedy.action}{':' if remedy.command else '.'}")
-        text.append(remedy.command and f"\n      {remedy.full_command}", "cyan")
         text.append(remedy.may_lose and f"\n      This loses {remedy.may_lose}.", "red")
+        text.append(remedy.command and f"\n      {remedy.full_command}", "cyan")
     return text
 
 

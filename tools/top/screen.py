@@ -162,9 +162,7 @@ class Top(App[None]):
         self.push_screen(FindingsScreen(lambda: self._findings))
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool:
-        """Hides the autopilot's key unless the cluster manages itself, and the details without a cluster."""
-        if action == "details":
-            return not self._monitor.is_standalone
+        """Hides the autopilot's key unless the cluster manages itself."""
         return (action, parameters) != ("ask", ("toggle_autopilot",)) or self._autopilot is not None
 
     def _show_rows(self, rows: list[NodeRow], selected: str) -> None:
@@ -300,7 +298,8 @@ def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:
     primaries = [row for row in rows if row.primary is None]
     keys = sum(row.keys or 0 for row in primaries)
     return Text.assemble(
-        ("standalone", "bold") if monitor.is_standalone else headline(monitor.findings),
+        headline(monitor.findings),
+        "   standalone" if monitor.is_standalone else "",
         f"   cluster_state:{fields['cluster_state']}" if "cluster_state" in fields else "",
         f"   {len(rows)} node{'s' * (len(rows) != 1)}",
         f"   {short(keys)} key{'s' * (keys != 1)}",

@@ -10,7 +10,7 @@ import pytest
 from textual.pilot import Pilot
 from textual.widgets import DataTable, Static
 
-from starling.tools.lib.client.connection import Arg
+from starling.tools.lib.client.connection import Arg, Client
 from starling.tools.lib.live import actions
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.top.screen import ConfirmDialog, Top
@@ -73,6 +73,7 @@ def test_a_finding_is_listed_with_its_remedy_until_it_is_gone(fake) -> None:
         assert all(
             text in details for text in ("Do: Start 127.0.0.1:3", "starling fix", "This loses all keys")
         )
+        assert details.index("This loses") < details.index("starling fix")
         await pilot.press("escape")
         assert len(top.screen_stack) == 1
         fake.nodes[3].is_down = False
@@ -80,6 +81,22 @@ def test_a_finding_is_listed_with_its_remedy_until_it_is_gone(fake) -> None:
         await wait_for_screen(pilot, lambda: not pane.display and str(summary.render()).startswith("healthy"))
 
     run(fake, use)
+
+
+@pytest.mark.e2e
+def test_a_standalone_node_has_findings(starling_server, request) -> None:
+    starling_server.client().config_set("maxmemory", 1)
+    monitor = ClusterMonitor((starling_server.host, starling_server.port), Client)
+    request.addfinalizer(monitor.stop)
+
+    async def drive() -> None:
+        async with (top := Top(monitor)).run_test(size=(80, 24)) as pilot:
+            summary = top.query_one("#summary", Static)
+            await wait_for_screen(pilot, lambda: "needs an operator   standalone" in str(summary.render()))
+            await pilot.press("d")
+            assert "CONFIG SET maxmemory SIZE" in str(top.screen.query_one(Static).render())
+
+    asyncio.run(drive())
 
 
 def test_screen_shows_nodes_summary_and_events() -> None:

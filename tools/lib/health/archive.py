@@ -38,9 +38,9 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         archive.lag_seconds is not None and archive.lag_seconds <= archive.max_lag_seconds
     ):
         return
-    commands = [f"starling call {report.entry} REPLCONF archive-point off"]
+    commands = [report.call_command("REPLCONF archive-point off")]
     if any(each.directive("recovery-max-lag") not in ("0", None) for each in report.nodes.values()):
-        commands.append(f"starling config set {report.entry} recovery-max-lag 0")
+        commands.append(report.set_command("recovery-max-lag 0"))
     retire = Remedy("If you have retired the archiver, stop expecting its reports", " && ".join(commands))
     text = f"the archive is behind: {archive.summary}"
     yield ARCHIVE_BEHIND.found([], text, Remedy(ARCHIVE_BEHIND.remedy), retire)

@@ -14,6 +14,7 @@ from starling.tools.lib.health import (
     releases,
     settings,
     slots,
+    standalone,
     upgrade,
     writes,
 )
@@ -43,6 +44,7 @@ _RULES = (
     indexes.find,
     archive.find,
 )
+_STANDALONE_RULES = nodes.find, standalone.find, writes.find_refusals, indexes.find, archive.find
 
 
 def diagnose(report: ClusterReport) -> list[Finding]:
@@ -54,7 +56,8 @@ def diagnose(report: ClusterReport) -> list[Finding]:
         return [ID_IN_USE.found([entry], text)]
     if old := releases.blocking(report):
         return old
-    found = [each for rule in _RULES for each in rule(report)]
+    rules = _STANDALONE_RULES if report.is_standalone else _RULES
+    found = [each for rule in rules for each in rule(report)]
     found = sorted(found + nodes.find_unready(report, found), key=lambda each: -each.severity)
     if worst(found) is Severity.CRITICAL:  # The autopilot may be waiting for something that cannot happen.
         return [each for each in found if each.kind is not autopilot.AUTOPILOT_WAITING]

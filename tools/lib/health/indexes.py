@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.health.autopilot_status import MemberStatus
-from starling.tools.lib.health.findings import Finding, Kind, Severity
+from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
+from starling.tools.lib.nodes.unindexed import Unindexed
+from starling.tools.lib.settings.values import printable
 
 INDEXES_DIFFER = Kind(
     "indexes-differ",
@@ -31,11 +34,12 @@ INDEX_BUILDING = Kind(
 )
 INDEXING_FAILURES = Kind(
     "indexing-failures",
-    Severity.INFO,  # The count never falls, so a warning would outlast the repair.
-    "A primary has failed to index a document since it started, so searches may miss that document",
-    "Find the last error and its key under `Index Errors` in each index's `FT.INFO`, and correct that key",
+    Severity.INFO,  # For a user who may not run FT._UNINDEXED, a warning would outlast the repair.
+    "Some documents do not fit the schema of an index, so searches miss them",
+    "Correct or delete the key that it names, or drop the index",
 )
 
+_FAILING_INDEXES_MAX = 5
 _VERSION = "search_definitions_version"
 STAMP_DIGITS = 32
 """The rest of a version is a digest of the definitions."""
@@ -70,18 +74,41 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 
 def _failures(report: ClusterReport) -> Iterator[Finding]:
     """A replica fails on the same documents as its primary, so only the primaries count."""
-    counts = {each: each.indexes.failures for each in report.owners if each.indexes}
-    if failing := [each for each, count in counts.items() if count]:
-        total = counted(sum(counts.values()), "indexing failure")
-        text = f"Searches may miss some documents: {total} since startup on {names(failing)}"
-        command = f"redis-cli -h {failing[0].ip} -p {failing[0].port} FT.INFO INDEX"
-        yield INDEXING_FAILURES.found(failing, text, command=command)
+    by_index: dict[bytes | None, list[tuple[MemberStatus, Unindexed]]] = {}
+    unlisted = {}
+    for primary in report.owners:
+        if (listed := report.of(primary).unindexed) is not None:
+            for each in listed:
+                by_index.setdefault(each.name, []).append((primary, each))
+        elif primary.indexes and primary.indexes.failures:
+            unlisted[primary] = primary.indexes.failures
+    yield from map(_unindexed, [*by_index.values()][:_FAILING_INDEXES_MAX])
+    if (more := len(by_index) - _FAILING_INDEXES_MAX) > 0:
+        text = f"Searches also miss documents in {counted(more, 'more index', 'more indexes')}"
+        yield INDEXING_FAILURES.found((), text, Remedy("List them", report.call_command("FT._UNINDEXED")))
+    if unlisted:
+        total = counted(sum(unlisted.values()), "indexing failure")
+        text = f"Searches may miss some documents: {total} since startup on {names(unlisted)}"
+        action = "To see which, ask as a user who may run FT._UNINDEXED, or see `Index Errors` in FT.INFO"
+        yield INDEXING_FAILURES.found(unlisted, text, Remedy(action))
+
+
+def _unindexed(found: list[tuple[MemberStatus, Unindexed]]) -> Finding:
+    primaries, first = dict.fromkeys(each for each, _ in found), found[0][1]
+    documents = counted(sum(each.documents for _, each in found), "document")
+    if first.name is None:
+        text = f"Searches miss {documents} in indexes that this user may not read"
+        return INDEXING_FAILURES.found(primaries, text, Remedy("Ask as a user who may read all keys"))
+    error = printable(first.error.decode(errors="surrogateescape"))
+    text = f"The index {quoted(first.name)} lacks {documents}. The key {quoted(first.key)} fails: {error}"
+    return INDEXING_FAILURES.found(primaries, text, Remedy("Correct or delete that key, or drop the index"))
 
 
 def _is_comparable(node: NodeReport) -> bool:
     """Redis reports no version. A node that is cut off or syncing has a finding for that."""
     is_linked = node.fields.get("master_link_status", "up") == "up"
-    return _VERSION in node.fields and node.is_ok and is_linked and not node.is_loading
+    is_ok = node.is_ok or node.fields.get("cluster_enabled") == "0"
+    return _VERSION in node.fields and is_ok and is_linked and not node.is_loading
 
 
 def _has_caught_up(replica: NodeReport, primary: NodeReport) -> bool:

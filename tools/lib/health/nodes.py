@@ -105,7 +105,7 @@ def _failed(report: ClusterReport, member: MemberStatus) -> Finding:
 
 def _answering(report: ClusterReport, member: MemberStatus) -> Iterator[Finding]:
     node = report.of(member)
-    title = f"Node {member.name} ({member.id[:8]}...)"
+    title = member.name if report.is_standalone else f"Node {member.name} ({member.id[:8]}...)"
     if node.refusal:
         is_login = node.refusal.startswith(("NOAUTH", "WRONGPASS", "NOPERM"))
         cause = ", because its users or passwords differ" if is_login else ""
@@ -132,7 +132,7 @@ def _maxclients_remedies(report: ClusterReport, error: str) -> Iterator[Remedy]:
     if "max number of clients" not in error:
         return
     is_starling = "starling_version" in report.best.fields
-    command = f"starling config set {report.entry} maxclients COUNT" if is_starling else ""
+    command = report.set_command("maxclients COUNT") if is_starling else ""
     yield Remedy("It rejects new clients: close idle connections, or raise maxclients", command)
 
 

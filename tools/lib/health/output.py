@@ -38,8 +38,8 @@ def _details(finding: Finding) -> Iterator[tuple[str, str]]:
     for index, remedy in enumerate(finding.remedies):
         label = "  Then" if remedy.follows else "  Or" if index else "  Do"
         yield label, remedy.action + (":" if remedy.command else ".")
-        yield "", remedy.command and f"  {remedy.full_command}"
         yield "", remedy.may_lose and f"This loses {remedy.may_lose}."
+        yield "", remedy.command and f"  {remedy.full_command}"
 
 
 def check_lines(report: ClusterReport, findings: Sequence[Finding]) -> Iterator[str]:

@@ -22,9 +22,11 @@ from starling.tools.lib.health.diagnosis import diagnose
 from starling.tools.lib.health.findings import Finding
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, status_from_view
 from starling.tools.lib.nodes.busy import read_busy
+from starling.tools.lib.nodes.index_usage import index_usage
 from starling.tools.lib.nodes.migrations import Dialect, running_migrations
 from starling.tools.lib.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, LineCache, parse_nodes, read_view
+from starling.tools.lib.nodes.unindexed import read_unindexed
 from starling.tools.lib.settings.state import read_settings
 
 _THREADS_MAX = 32
@@ -101,8 +103,7 @@ def read_node(
     except ServerError as error:  # It has refused our login.
         return NodeReport(refusal=error.reply)
     if any(isinstance(each, ServerError) and each.code == "BUSY" for each in (own_id, listed, *texts)):
-        busy = read_busy(client)
-        return NodeReport({SICKNESS: busy.sickness, ENDED_BY: busy.ended_by})
+        return _busy_report(client)
     view = (
         parse_nodes(listed.decode(errors="replace"), client.address, cache)
         if isinstance(listed, bytes)
@@ -129,7 +130,28 @@ def read_node(
         with suppress(AdminError):
             dialect = Dialect.STARLING if "starling_version" in fields else None
             found = replace(found, migrations=running_migrations(client, dialect))
-    return found
+    return _with_unindexed(client, found)
+
+
+def read_standalone(client: Client, *, with_details: bool = True) -> NodeReport:
+    """Like read_node(), for a node without cluster mode. The report has no view."""
+    try:
+        found = NodeReport(info(client))
+    except ServerError as error:
+        return _busy_report(client) if error.code == "BUSY" else NodeReport(refusal=error.reply)
+    if with_details:
+        found = replace(found, settings=read_settings(client))
+    return _with_unindexed(client, found)
+
+
+def _busy_report(client: Client) -> NodeReport:
+    busy = read_busy(client)
+    return NodeReport({SICKNESS: busy.sickness, ENDED_BY: busy.ended_by})
+
+
+def _with_unindexed(client: Client, node: NodeReport) -> NodeReport:
+    usage = index_usage(node.fields)
+    return replace(node, unindexed=read_unindexed(client)) if usage and usage.failures else node
 
 
 def _read_members(client: Client, access: Access) -> AutopilotStatus:

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import NamedTuple
 
 from starling.tools.lib.client.connection import show
 from starling.tools.lib.console.units import first_few
@@ -14,6 +15,7 @@ from starling.tools.lib.nodes.index_usage import index_usage
 from starling.tools.lib.nodes.migrations import SlotMigration
 from starling.tools.lib.nodes.sickness import SICKNESS
 from starling.tools.lib.nodes.topology import Member
+from starling.tools.lib.nodes.unindexed import Unindexed
 from starling.tools.lib.nodes.write_acks import WriteAcks, parse_write_acks
 from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
 
@@ -21,12 +23,30 @@ _LISTED_MAX = 4
 _NODE_TIMEOUT_MS = 15_000
 
 
+class Route(NamedTuple):
+    """One target of a reshard: the slots that are open now, the keys left in them, and the slots moved."""
+
+    target_id: str
+    open: Sequence[int]
+    keys: int
+    moved: int
+
+
+class Reshard(NamedTuple):
+    """The slots that are leaving a primary. `slots` are those that it had at the start."""
+
+    slots: frozenset[int]
+    routes: Sequence[Route]
+    is_running: bool
+
+
 @dataclass(frozen=True)
 class NodeReport:
     """One node's answers, as far as we may read them.
 
     `fields` are those of INFO and CLUSTER INFO. `view` is its CLUSTER NODES with itself first. That is empty
-    while the node is loading or BUSY, or if it has replied with the error in `refusal`.
+    while the node is loading or BUSY, or if it has replied with the error in `refusal`. `unindexed` is None
+    if the node does not list such documents. Only successive polls can find a `reshard`.
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -34,6 +54,8 @@ class NodeReport:
     refusal: str = ""
     settings: NodeSettings | None = None
     migrations: Sequence[SlotMigration] = ()
+    unindexed: Sequence[Unindexed] | None = None
+    reshard: Reshard | None = None
 
     def number(self, name: str, default: int = 0) -> int:
         return int(self.fields.get(name, default))
@@ -100,9 +122,14 @@ class ClusterReport:
     """
 
     def __init__(
-        self, status: AutopilotStatus, nodes: Mapping[str, NodeReport], silent: Mapping[str, str]
+        self,
+        status: AutopilotStatus,
+        nodes: Mapping[str, NodeReport],
+        silent: Mapping[str, str],
+        *,
+        is_standalone: bool = False,
     ) -> None:
-        self.nodes, self.silent = nodes, silent
+        self.nodes, self.silent, self.is_standalone = nodes, silent, is_standalone
         is_ok = any(each.is_ok for each in nodes.values())
         answered = (with_answers(each, nodes.get(each.id), is_cluster_ok=is_ok) for each in status.members)
         self.status = replace(status, members=tuple(answered))
@@ -126,6 +153,19 @@ class ClusterReport:
         # A node that was reset keeps its id and epoch, but knows no member.
         is_member = any(each.id == self.status.myself for each in node.view)
         return is_member, node.is_ok, node.number("cluster_current_epoch"), node_id == first
+
+    def call_command(self, request: str) -> str:
+        """Returns the command line that sends a request to every node."""
+        if self.is_standalone:
+            host, port = self.members[0].address
+            return f"redis-cli -h {host} -p {port} {request}"
+        return f"starling call {self.entry} {request}"
+
+    def set_command(self, setting: str) -> str:
+        """Returns the command line that changes a directive on every node."""
+        if self.is_standalone:
+            return self.call_command(f"CONFIG SET {setting}")
+        return f"starling config set {self.entry} {setting}"
 
     def of(self, member: MemberStatus) -> NodeReport:
         """The report is empty if the member has not answered."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from starling.tools.lib.console.units import show_bytes
+from starling.tools.lib.console.units import counted, show_bytes
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport
 from starling.tools.lib.nodes.migrations import Outcome, SlotMigration, distinct
@@ -47,7 +47,10 @@ MIGRATION_STUCK = Kind(
     "Start the missing node, or end the migration with `starling fix`",
 )
 MIGRATION_RUNNING = Kind(
-    "migration-running", Severity.INFO, "An atomic slot migration is running", "Wait for it to finish"
+    "migration-running",
+    Severity.INFO,
+    "An atomic slot migration is running. `top` and the dashboard also recognize one that goes key by key",
+    "Wait for it to finish",
 )
 
 
@@ -66,6 +69,14 @@ class Views:
         # While slots change hands between reachable nodes, the views need not agree on their owner.
         running = (each for each in self.migrations if {each.source_id, each.target_id} <= self._views.keys())
         self._moving = {slot for each in running for slot in each.slots}
+        self.reshards = {
+            key: reshard
+            for key in self._views
+            if (reshard := report.nodes[key].reshard) and reshard.is_running
+            if all(each.target_id in self._views for each in reshard.routes)
+        }
+        self._resharded = frozenset[int]().union(*(each.slots for each in self.reshards.values()))
+        self._moving |= self._resharded
 
     def agree(self) -> bool:
         slot_maps = map(self._slot_map, self._views.values())
@@ -83,8 +94,8 @@ class Views:
     def opened(self) -> Iterator[tuple[Member, str, Collection[int]]]:
         for member in self.members:
             for state, slots in (("migrating", member.migrating), ("importing", member.importing)):
-                if slots:
-                    yield member, state, slots
+                if left_open := [each for each in slots if each not in self._resharded]:
+                    yield member, state, left_open
 
 
 def find(report: ClusterReport) -> Iterator[Finding]:
@@ -100,6 +111,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             remedy = Remedy("Unless `starling restore --lost-shards` is still running, run it again")
         yield OPEN_SLOTS.found([member], describe_state(member, state, slots), remedy)
     yield from (migration_finding(views, each) for each in views.migrations)
+    yield from _reshards(views)
     owners = [each for each in views.absent.values() if each.slots & uncovered]
     unassigned = uncovered.difference(*(each.slots for each in owners))
     if report.status.state == "founding":
@@ -109,6 +121,16 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         yield SLOTS_UNASSIGNED.found((), describe_uncovered(unassigned), Remedy("Assign the slots", command))
     if unserved := uncovered - unassigned:
         yield SLOTS_UNSERVED.found(owners, describe_uncovered(unserved))
+
+
+def _reshards(views: Views) -> Iterator[Finding]:
+    members = {each.id: each for each in views.members}
+    for source_id in sorted(views.reshards.keys() - {each.source_id for each in views.migrations}):
+        for route in views.reshards[source_id].routes:
+            if (source := members.get(source_id)) and (target := members.get(route.target_id)):
+                done = counted(route.moved, "slot")
+                text = f"Slots are moving from {source.title} to {target.title} ({done} so far)"
+                yield MIGRATION_RUNNING.found([source, target], text)
 
 
 def migration_finding(cluster: Cluster | Views, migration: SlotMigration) -> Finding:

@@ -66,17 +66,29 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         node = report.of(primary)
         if primary.health == "ok" and not primary.failover_blocked and node.fields.get("role") != "slave":
             yield from _shortage(report, primary, reserve)
-        if is_out_of_memory(node):
-            text = f"{primary.name} refuses writes with OOM: it has reached maxmemory, and can evict no key"
-            command = f"starling config set {report.entry} maxmemory SIZE"
-            yield OUT_OF_MEMORY.found([primary], text + index_memory_note(node.fields), command=command)
-        if "import_stage" in node.fields:
-            kind = IMPORT_RUNNING if node.number("import_connected", 1) else IMPORT_INTERRUPTED
-            yield kind.found([primary], unfinished_import(primary.name))
+        yield from _refusals(report, primary)
         if 0 < node.write_acks.required == node.number("connected_slaves") >= len(report.replicas(primary)):
             at_risk.append(primary)
     if at_risk:
         yield _no_extra_replica(report, at_risk)
+
+
+def find_refusals(report: ClusterReport) -> Iterator[Finding]:
+    """Leaves out the findings about replicas."""
+    for primary in report.owners:
+        yield from _refusals(report, primary)
+
+
+def _refusals(report: ClusterReport, primary: MemberStatus) -> Iterator[Finding]:
+    node = report.of(primary)
+    if is_out_of_memory(node):
+        text = f"{primary.name} refuses writes with OOM: it has reached maxmemory, and can evict no key"
+        action = "Raise `maxmemory`, or delete keys" if report.is_standalone else OUT_OF_MEMORY.remedy
+        remedy = Remedy(action, report.set_command("maxmemory SIZE"))
+        yield OUT_OF_MEMORY.found([primary], text + index_memory_note(node.fields), remedy)
+    if "import_stage" in node.fields:
+        kind = IMPORT_RUNNING if node.number("import_connected", 1) else IMPORT_INTERRUPTED
+        yield kind.found([primary], unfinished_import(primary.name))
 
 
 def _no_extra_replica(report: ClusterReport, primaries: list[MemberStatus]) -> Finding:

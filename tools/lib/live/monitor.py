@@ -31,10 +31,12 @@ from starling.tools.lib.health.autopilot_status import (
 )
 from starling.tools.lib.health.findings import Finding
 from starling.tools.lib.health.node_state import node_state
-from starling.tools.lib.health.reading import read_node
+from starling.tools.lib.health.reading import read_node, read_standalone
 from starling.tools.lib.health.reports import NodeReport, status_from_view, with_answers
+from starling.tools.lib.health.safety import Fact
 from starling.tools.lib.live.processes import Process, is_paused, process_of
 from starling.tools.lib.live.request_rate import RequestRate
+from starling.tools.lib.live.reshards import ReshardTracker
 from starling.tools.lib.live.verdict import Verdict, assemble
 from starling.tools.lib.monitoring.events import read_observations
 from starling.tools.lib.monitoring.timeline import ClusterEvent, Observation, Timeline
@@ -73,6 +75,7 @@ class NodeStatus:
     last_event_id: int = 0
     supports_events: bool | None = None
     requests: RequestRate = field(default_factory=RequestRate)
+    reshards: ReshardTracker = field(default_factory=ReshardTracker)
 
     def number(self, name: str) -> int:
         """Returns a numeric INFO field, or 0 if the node did not report it."""
@@ -86,6 +89,10 @@ class NodeStatus:
     @property
     def is_unsharded(self) -> bool:
         return self.fields.get("cluster_unsharded") == "1"
+
+
+def _details_round() -> int:
+    return int(time.monotonic() / (_POLL_S * _DETAILS_POLLS))
 
 
 def _read_status(node: NodeStatus, client: Client, view: list[Member]) -> AutopilotStatus:
@@ -132,15 +139,14 @@ class ClusterMonitor:
         with closing(connect(self._reference)) as first:
             members = read_view(first, print_error, allows_standalone=True)
             if members[0].is_standalone:
-                with suppress(ServerError):  # A standalone node has no findings that could say this.
+                with suppress(ServerError):  # The findings compare releases only in a cluster.
                     require_supported(show(entry), info(first, "server"))
                 if error := hidden_cluster(first):
                     raise AdminError(error)
         self._status = status_from_view(members)
         self._verdict = Verdict()
         self._update_members(members)
-        if not self.is_standalone:
-            threading.Thread(target=self._diagnose_loop, daemon=True).start()
+        threading.Thread(target=self._diagnose_loop, daemon=True).start()
         threading.Thread(target=self._rebuild_timeline, daemon=True).start()
 
     def stop(self) -> None:
@@ -180,8 +186,13 @@ class ClusterMonitor:
 
     @property
     def findings(self) -> list[Finding] | None:
-        """The latest diagnosis. It is None before the first one, and for a standalone node."""
+        """The latest diagnosis. It is None before the first one."""
         return self._verdict.findings
+
+    @property
+    def safety(self) -> list[Fact]:
+        """The state of the writes and the archive, as of the latest diagnosis."""
+        return self._verdict.safety
 
     @property
     def is_standalone(self) -> bool:
@@ -269,26 +280,28 @@ class ClusterMonitor:
         self._choose_reference()
 
     def _read_report(self, node: NodeStatus, client: Client) -> NodeReport:
-        if self.is_standalone:
-            try:
-                return NodeReport(info(client))
-            except ServerError as error:
-                return NodeReport(refusal=error.reply)
         last = node.report or NodeReport()
         # All nodes' settings are read in the same poll, or a change to all would look like a difference.
-        details_round = int(time.monotonic() / (_POLL_S * _DETAILS_POLLS))
-        with_details = details_round != node.details_round or not last.view
-        # Without an id, any node counts, so the monitor follows a cluster that is founded anew.
-        listed = next((each for each in self._status.members if each.address == node.address), None)
-        member = replace(listed, id="") if listed else MemberStatus("", *node.address)
-        if details_round != self._lines_round:
-            self._lines_round, self._lines = details_round, {}
-        report = read_node(client, member, with_details=with_details and not last.refusal, cache=self._lines)
+        details_round = _details_round()
+        was_read = bool(last.settings if self.is_standalone else last.view)
+        with_details = details_round != node.details_round or not was_read
+        read = read_standalone if self.is_standalone else self._read_member
+        report = read(client, with_details=with_details and not last.refusal)
         node.details_round = details_round
-        if with_details:
-            return report
-        migrations = running_migrations(client, None) if last.migrations else ()
-        return replace(report, settings=last.settings, migrations=migrations)
+        if not with_details:
+            migrations = running_migrations(client, None) if last.migrations else ()
+            report = replace(report, settings=last.settings, migrations=migrations)
+        if report.view:
+            report = replace(report, reshard=node.reshards.update(client, report, time.monotonic()))
+        return report
+
+    def _read_member(self, client: Client, *, with_details: bool) -> NodeReport:
+        # Without an id, any node counts, so the monitor follows a cluster that is founded anew.
+        listed = next((each for each in self._status.members if each.address == client.address), None)
+        member = replace(listed, id="") if listed else MemberStatus("", *client.address)
+        if (lines_round := _details_round()) != self._lines_round:
+            self._lines_round, self._lines = lines_round, {}
+        return read_node(client, member, with_details=with_details, cache=self._lines)
 
     def _poll(self, node: NodeStatus, client: Client, report: NodeReport) -> None:
         fields = dict(report.fields)

@@ -100,10 +100,19 @@ def test_indexing_failures_are_a_note_that_fails_no_check(starling, shards):
     operator = Operator(starling, shards)
     shards.ask("HSET", "doc:{b}bad", "n", "text")
     shards.run(500)
-    finding = operator.sees("indexing-failures", "1 indexing failure ")
+    text = """The index "idx" lacks 1 document. The key "doc:{b}bad" fails: Invalid numeric value: 'text'"""
+    finding = operator.sees("indexing-failures", text)
     assert (finding["severity"], finding["nodes"]) == ("info", [shards.hosts[0].node_id])
-    assert finding["remedies"][0]["command"].endswith("FT.INFO INDEX")
-    assert b"doc:{b}bad" in repr(shards.hosts[0].call("FT.INFO", "idx")).encode()
+    for rules, shown in (
+        (["resetkeys", "~other:*"], "Searches miss 1 document in indexes that this user may not read"),
+        (["allkeys", "-ft._unindexed"], "1 indexing failure since startup"),
+        (["+@all"], text),
+    ):
+        for host in shards.hosts:
+            assert host.call("ACL", "SETUSER", "default", *rules) == b"OK"
+        assert "doc:" not in operator.sees("indexing-failures", shown)["text"].removeprefix(text)
+    shards.ask("DEL", "doc:{b}bad")
+    operator.sees_gone("indexing-failures")
 
 
 def test_the_memory_finding_says_how_much_is_indexes(starling, shards):

@@ -1,0 +1,71 @@
+"""Says whether acknowledged writes are safe from a failure, and whether an archive has them."""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+from starling.tools.lib.health import archive
+from starling.tools.lib.health.autopilot_status import MemberStatus
+from starling.tools.lib.health.copies import is_only_copy
+from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
+
+
+class Fact(NamedTuple):
+    label: str
+    text: str
+    tone: Literal["good", "warn", ""] = ""
+
+
+def safety_facts(report: ClusterReport) -> list[Fact]:
+    return [_writes(report), _archive(report)]
+
+
+def _archive(report: ClusterReport) -> Fact:
+    if (status := archive.archive_status(report)) is None:
+        is_known = any("starling_version" in each.fields for each in report.nodes.values())
+        return Fact("archive", "none" if is_known else "unknown")
+    return Fact("archive", status.summary, "warn" if any(archive.find(report)) else "good")
+
+
+def _writes(report: ClusterReport) -> Fact:
+    """It says "safe" only of what the primaries have reported."""
+    owners = report.owners
+    if unknown := [each for each in owners if "role" not in report.of(each).fields]:
+        return Fact("writes", f"unknown: no report from {names(unknown)}", "warn")
+    if not owners:
+        return Fact("writes", "none: no node has slots")
+    if report.is_standalone and owners[0].link:
+        return Fact("writes", "they go to this replica's primary")
+    risks = []
+    if any(_replicates_late(report, each) for each in owners):
+        risks.append("a failover can lose acknowledged writes")
+    syncs = {_fsyncs(report.of(each)) for each in owners}
+    if False in syncs:
+        risks.append("a power cut can lose acknowledged writes")
+    if risks:
+        return Fact("writes", f"not safe: {', and '.join(risks)}", "warn")
+    if None in syncs:
+        return Fact("writes", "unknown: appendfsync cannot be read")
+    if alone := [each for each in owners if _is_alone(report, each)]:
+        return Fact("writes", f"one copy: only on the disk of {names(alone)}", "warn")
+    return Fact("writes", "safe: on every in-sync copy's disk before the reply", "good")
+
+
+def _has_replicas(report: ClusterReport, primary: MemberStatus) -> bool:
+    return bool(report.replicas(primary) or report.of(primary).number("connected_slaves"))
+
+
+def _replicates_late(report: ClusterReport, primary: MemberStatus) -> bool:
+    acks = report.of(primary).write_acks
+    return _has_replicas(report, primary) and (report.is_standalone or not acks.is_on)
+
+
+def _is_alone(report: ClusterReport, primary: MemberStatus) -> bool:
+    return is_only_copy(report, primary) or not _has_replicas(report, primary)
+
+
+def _fsyncs(node: NodeReport) -> bool | None:
+    if not node.number("aof_enabled"):
+        return False
+    policy = node.directive("appendfsync")
+    return None if policy is None else policy == "always"
