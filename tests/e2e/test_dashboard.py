@@ -105,7 +105,7 @@ def test_the_search_card_adds_up_the_primaries() -> None:
     figures = {f"{node['id']}": {"indexes": indexes} for node in nodes}
     with fed() as (feed, page):
         feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}, "figures": figures})
-        expect(page.locator("#search dd")).to_have_text(["2", "60", "2.0MB", "40%", "6"])
+        expect(page.locator("#search dd")).to_have_text(["2", "60", "2.0MB", "40%"])
         expect(page.locator("#search h2")).to_have_text("Search on 2 primaries")
 
 

@@ -56,10 +56,11 @@ class PageState:
         found: dict[str, Any] = {
             "cluster": self._cluster(rows, names),
             "findings": None if findings is None else [each.as_json() for each in findings],
+            "safety": [each._asdict() for each in monitor.safety],
             "autopilot": self._autopilot(rows, names),
             "figures": {row.id: _figures(row) for row in rows},
             "curves": self._charts.to_json(),
-            "moves": self._moves.to_json(monitor.events),
+            "moves": self._moves.to_json(map(monitor.of, monitor.members)),
             "events": self._events(names),
             "rumors": self._rumors.to_json(
                 names, sum(row.requests is not None for row in rows), monitor.members

@@ -4,11 +4,14 @@ counts of the adjacent slots.
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
+from starling.tools.dashboard.key_search import find_key, parse_key
 from starling.tools.lib.client.connection import Client, show
+from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.lib.nodes.keyspace import count_in_slots, counts_by_database, in_database, keys_in_slot
@@ -16,7 +19,8 @@ from starling.tools.lib.nodes.slot_usage import measured_bytes
 from starling.tools.lib.nodes.slots import SLOT_COUNT
 
 _KEYS_MAX = 100
-_SHOWN_MAX = 10
+_NAME_BYTES_MAX = 4096
+"""A key can have 512 MB, which would hang the page."""
 _RECENT_S = 10
 _NEIGHBOURS_PER_SIDE = 20
 
@@ -24,14 +28,14 @@ _NEIGHBOURS_PER_SIDE = 20
 def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
     """Queries a slot's primary, and returns the slot's details as JSON data. Raises AdminError.
 
-    `text` is a slot number or a key; use `{7}` for the key 7. Idle time is sampled from at most 100 keys,
-    and so is the memory if the node cannot measure the whole slot.
+    `text` is a slot number or else a key, which is then looked up too. Idle time is sampled from at most
+    100 keys, and so is the memory if the node cannot measure the whole slot.
     """
     if monitor.is_standalone:
         raise AdminError("A standalone node has no slots")
-    slot = int(text) if text.isdecimal() else key_slot(text.encode())
-    if slot >= SLOT_COUNT:
-        raise AdminError(f"Slots are numbered from 0 to {SLOT_COUNT - 1}")
+    is_slot = re.fullmatch("0|[1-9][0-9]{0,4}", text) and int(text) < SLOT_COUNT
+    key = None if is_slot else parse_key(text)
+    slot = int(text) if key is None else key_slot(key)
     owner = next((member for member in monitor.members if slot in member.slots), None)
     if owner is None:
         raise AdminError(f"No node serves slot {slot}")
@@ -40,6 +44,7 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
         counts = count_in_slots(client, around)
         keys, sizes, idle = _sample(client, slot)
         whole = measured_bytes(client, [slot])
+        sought = key is not None and {"name": _shown(key), "slot": slot} | find_key(monitor, client, key)
     idle_s = [seconds for seconds in idle if isinstance(seconds, int)]
     measured = [size for size in sizes if isinstance(size, int)]
     count = counts[slot - around.start]
@@ -51,24 +56,30 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
         "asked": len(keys),
         "bytes": whole[slot] if whole else sampled,
         "used_lately": sum(seconds <= _RECENT_S for seconds in idle_s) if idle_s or not keys else None,
-        "some": keys[:_SHOWN_MAX],
+        "some": keys,
+        "key": sought or None,
         "around": [
             (each, count if each in owner.slots else None) for each, count in zip(around, counts, strict=True)
         ],
     }
 
 
-def _sample(client: Client, slot: int) -> tuple[list[str], list[Any], list[Any]]:
-    """Returns the labels of some keys of a slot, and the replies with their sizes and idle times.
+def _shown(key: bytes) -> str:
+    more = len(key) - _NAME_BYTES_MAX
+    return quoted(key[:_NAME_BYTES_MAX]) + (f" and {more:,} more bytes" if more > 0 else "")
+
+
+def _sample(client: Client, slot: int) -> tuple[list[tuple[str, int]], list[Any], list[Any]]:
+    """Returns some keys of a slot with their databases, and the replies with their sizes and idle times.
 
     A reply may be an error: a key may be gone by now, the cluster may be down, and OBJECT IDLETIME fails
     under an LFU policy.
     """
-    labels: list[str] = []
+    labels: list[tuple[str, int]] = []
     sizes, idle = [], []
     for database, [count] in counts_by_database(client, [slot]).items():
         keys = keys_in_slot(client, database, slot, min(count, _KEYS_MAX - len(labels)))
-        labels += (key.decode(errors="replace") + (f" (db {database})" if database else "") for key in keys)
+        labels += ((_shown(key), database) for key in sorted(keys))
         sizes += in_database(client, database, [("MEMORY", "USAGE", key) for key in keys])
         idle += in_database(client, database, [("OBJECT", "IDLETIME", key) for key in keys])
     return labels, sizes, idle

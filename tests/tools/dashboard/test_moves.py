@@ -1,51 +1,30 @@
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from starling.tools.dashboard.moves import Moves
+from starling.tools.lib.health.reports import NodeReport, Reshard, Route
 from starling.tools.lib.live.monitor import NodeStatus
-from starling.tools.lib.monitoring.timeline import ClusterEvent
 from starling.tools.lib.nodes.migrations import Dialect, Outcome, SlotMigration
+from starling.tools.lib.nodes.topology import view
 from tests.tools.lib.fake_cluster import HOST, FakeCluster, three_primaries
 
 
-def poll(moves: Moves, fake: FakeCluster, **fields: str) -> None:
-    moves.poll(NodeStatus((HOST, 1), fields), fake.client((HOST, 1)))
+def poll(moves: Moves, fake: FakeCluster, reshard: Reshard | None = None) -> NodeStatus:
+    client = fake.client((HOST, 1))
+    node = NodeStatus(client.address, report=NodeReport(view=view(client), reshard=reshard))
+    moves.poll(node, client)
+    return node
 
 
-def test_open_and_moved_slots_are_reported_per_source_and_target(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_open_and_moved_slots_are_reported_per_source_and_target() -> None:
     fake, moves = three_primaries(), Moves()
     a, b = fake.nodes[1].id, fake.nodes[2].id
-    fake.nodes[1].migrating = {1: b, 2: b}
-    fake.nodes[1].other_databases = {3: {1: {b"k": b"v"}}}
-    poll(moves, fake)
-    ages_s = {b: 5, "another": 0}
-    events = [
-        ClusterEvent(
-            {"event": "slots", "node": node, "from": a}, slots={8, 9}, last_ms=int(time.time() - age_s) * 1000
-        )
-        for node, age_s in ages_s.items()
-    ]
-    expected = {"from": a, "to": b, "open": [(1, 2)], "keys": 11, "moved": 2}
-    assert moves.to_json(events) == [expected]
-    events[0].last_ms -= 10_000
-    assert moves.to_json(events) == [expected | {"moved": 0}]
-    fake.nodes[1].migrating = {}
-    poll(moves, fake)
-    assert moves.to_json([]) == [expected | {"open": [], "keys": 0, "moved": 0}]
-    monkeypatch.setattr("starling.tools.dashboard.moves._SHOWN_S", 0)
-    assert moves.to_json([]) == []
-
-
-def test_replicas_and_large_clusters_are_not_polled() -> None:
-    fake, moves = three_primaries(), Moves()
-    poll(moves, fake, role="slave")
-    poll(moves, fake, cluster_known_nodes="1000")
-    assert not fake.log
+    node = poll(moves, fake, Reshard(frozenset(), [Route(b, [1, 2], 11, 3)], is_running=True))
+    assert moves.to_json([node]) == [{"from": a, "to": b, "open": [(1, 2)], "keys": 11, "moved": 3}]
 
 
 def test_an_atomic_migration_has_a_total_and_a_time_left(monkeypatch: pytest.MonkeyPatch) -> None:

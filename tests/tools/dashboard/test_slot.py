@@ -27,7 +27,8 @@ def test_keys_memory_and_recent_use_are_reported() -> None:
         "asked": 5,
         "bytes": 500,
         "used_lately": 2,
-        "some": ["1:0", "1:1", "1:2", "1:3", "1:4"],
+        "some": [(f'"1:{at}"', 0) for at in range(5)],
+        "key": None,
     }
 
 
@@ -35,7 +36,7 @@ def test_the_keys_of_all_databases_are_reported() -> None:
     fake = four_nodes()
     fake.nodes[1].other_databases = {3: {1: {b"1:0": b"v"}}}
     found = inspected(fake, "1")
-    assert (found["keys"], found["bytes"], found["some"][4:]) == (6, 600, ["1:4", "1:0 (db 3)"])
+    assert (found["keys"], found["bytes"], found["some"][4:]) == (6, 600, [('"1:4"', 0), ('"1:0"', 3)])
 
 
 def test_neighbouring_slots_of_other_nodes_have_no_count() -> None:
@@ -49,10 +50,16 @@ def test_a_slot_is_found_by_its_key() -> None:
     assert inspected(four_nodes(), "{7}")["slot"] == inspected(four_nodes(), "a{7}")["slot"]
 
 
-def test_invalid_and_uncovered_slots_are_errors() -> None:
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [("007", '"007"'), (' "a b" ', '"a b"'), ('"a', r'"\"a"'), ("a ", '"a "'), ("\u0663", r'"\xd9\xa3"')],
+)
+def test_text_that_is_no_slot_number_is_a_key(text: str, name: str) -> None:
+    assert inspected(four_nodes(), text)["key"]["name"] == name
+
+
+def test_an_uncovered_slot_is_an_error() -> None:
     fake = four_nodes()
-    with pytest.raises(AdminError, match="numbered from 0 to 16383"):
-        inspected(fake, "16384")
     fake.nodes[1].slots.discard(7)
     with pytest.raises(AdminError, match="No node serves slot 7"):
         inspected(fake, "7")

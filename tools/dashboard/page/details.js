@@ -3,6 +3,7 @@
 import { colour } from "./colours.js";
 import { byId, bytes, count, html, short } from "./dom.js";
 import { indexFacts } from "./indexes.js";
+import { showKeys, verdict } from "./keys.js";
 import { slotsIn } from "./layout.js";
 import { now, on, publish, urlOf } from "./stream.js";
 
@@ -40,6 +41,9 @@ function showNode(figures) {
   if (node.zone) values.push(metric("zone", node.zone));
   if (found.indexes) values.push(...indexFacts([found.indexes]).map(fact => metric(...fact)));
   byId("figures").replaceChildren(...values);
+  const ranges = cluster.is_standalone ? [] : node.slots;
+  const text = ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(", ");
+  if (byId("ranges").textContent !== text) byId("ranges").textContent = text;
 }
 
 function openNode(node) {
@@ -47,6 +51,7 @@ function openNode(node) {
     closeButton(),
     html("h2", {}, html("span", { class: "dot", "data-colour": node.id }), node.title),
     html("dl", { id: "figures" }),
+    html("p", { id: "ranges", "aria-label": "Slot ranges" }),
     html("div", { id: "actions" }),
   );
   panel.querySelector(".dot").style.background = colour(node.id);
@@ -69,7 +74,6 @@ function around(found) {
 }
 
 function showSlot(found) {
-  const more = found.keys - found.some.length;
   const lately =
     found.used_lately === null
       ? "unknown"
@@ -89,26 +93,45 @@ function showSlot(found) {
       metric("memory", `${found.bytes && found.keys > found.asked ? "about " : ""}${found.bytes === null ? "unknown" : bytes(found.bytes)}`),
       metric("used in the last 10 s", lately),
     ),
-    html("p", { class: "keys" }, found.some.join("  ") + (more > 0 ? `  and ${more} more` : "")),
+    found.key ? verdict(found.key) : "",
     html("div", { class: "around", "aria-label": "Keys in neighbouring slots" }, ...around(found)),
   );
 }
 
+async function inspect(text) {
+  const response = await fetch(urlOf("slot", { of: text }));
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
 async function fetchSlot() {
   const requested = selection;
-  const response = await fetch(urlOf("slot", { of: requested.slot ?? requested.find })).catch(() => null);
-  const text = await response?.text();
-  if (requested !== selection || text === undefined) return;
-  if (!response.ok) return panel.replaceChildren(closeButton(), html("p", {}, text));
-  const found = JSON.parse(text);
-  if (requested.slot === undefined) return publish("selection", { slot: found.slot });
-  showSlot(found);
+  try {
+    const found = await inspect(requested.find ?? requested.slot);
+    // A number opens that slot, but may also be the name of a key.
+    if (requested.find && !found.key) {
+      const name = `"${requested.find}"`;
+      found.key = await inspect(name).then(
+        other => other.key,
+        error => ({ name, error: error.message }),
+      );
+    }
+    if (requested !== selection) return;
+    if (requested.slot === undefined) return publish("selection", { ...requested, slot: found.slot });
+    showSlot(found);
+    showKeys(found);
+  } catch (error) {
+    if (requested !== selection) return;
+    panel.replaceChildren(closeButton(), html("p", {}, error.message));
+    showKeys(null);
+  }
 }
 
 on("selection", value => {
   selection = value;
   clearInterval(timer);
   panel.hidden = !selection;
+  if (selection?.slot === undefined) showKeys(null);
   byId("about").hidden = Boolean(selection);
   const node = cluster.nodes.find(each => each.id === selection?.node);
   if (node) openNode(node);

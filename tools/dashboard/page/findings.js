@@ -6,24 +6,25 @@ import { on } from "./stream.js";
 const TONES = { critical: "bad", error: "bad", warning: "warn", info: "busy" };
 const CODES_MAX = 3;
 
-/** Returns a tone and a text for the most severe findings, which come first. */
+/** Returns a tone and a text for the most severe findings, which come first, or null if all is well. */
 export function headline(findings) {
-  if (!findings) return ["warn", "Waiting for the nodes to respond"];
   const severity = findings[0]?.severity ?? "info";
-  if (severity === "info") return ["good", "The cluster is ok"];
+  if (severity === "info") return null;
   const worst = findings.filter(each => each.severity === severity);
   const codes = [...new Set(worst.map(each => each.code))].slice(0, CODES_MAX).join(", ");
   return [TONES[severity], `${severity === "critical" ? "An operator is needed" : count(worst.length, severity)}: ${codes}`];
 }
 
+// The loss comes first, so that nobody can see a destructive command without it.
 const remedy = ({ action, command, may_lose, follows }, index) =>
   html(
     "p",
     {},
     html("strong", {}, follows ? "Then: " : index ? "Or: " : "Do: "),
     action,
-    command ? html("code", {}, command) : ". ",
-    may_lose && html("span", { class: "bad" }, `This loses ${may_lose}.`),
+    ".",
+    may_lose && html("strong", { class: "bad loss" }, `This loses ${may_lose}.`),
+    command && html("code", {}, command),
   );
 
 function item({ code, severity, nodes, text, remedies }) {

@@ -13,7 +13,6 @@ export function indexFacts(nodes) {
     ["index memory", bytes(sum("memory_bytes"))],
   ];
   if (sum("building")) facts.push(["built", `${Math.min(...all("build_percent"))}%`]);
-  if (sum("failures")) facts.push(["failures", short(sum("failures"))]);
   return facts;
 }
 

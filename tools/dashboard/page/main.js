@@ -8,6 +8,7 @@ import "./heat.js";
 import "./indexes.js";
 import "./migrations.js";
 import "./ring.js";
+import "./safety.js";
 import "./unsharded.js";
 import { byId, bytes, count, html, noun, short, timeOf } from "./dom.js";
 import { headline } from "./findings.js";
@@ -22,11 +23,9 @@ function summary() {
   if (!isConnected) return ["bad", "No connection to the dashboard: if it was restarted, open its new URL"];
   if (!cluster?.nodes.some(node => node.state)) return ["warn", "Waiting for the nodes to respond"];
   if (cluster.state === "silent") return ["bad", "No node answers"];
-  if (cluster.is_standalone) {
-    const [{ state }] = cluster.nodes;
-    return state === "ok" ? ["good", "The standalone node is ok"] : ["warn", `The standalone node: ${state}`];
-  }
-  return headline(now("findings"));
+  if (!now("findings")) return ["warn", "Waiting for the nodes to respond"];
+  const fine = ["good", `The ${cluster.is_standalone ? "standalone node" : "cluster"} is ok`];
+  return headline(now("findings")) ?? (now("moves")?.length ? ["busy", "Slots are moving"] : fine);
 }
 
 function showState() {
@@ -34,6 +33,7 @@ function showState() {
 }
 
 on("findings", showState);
+on("moves", showState);
 on("connected", value => {
   isConnected = value;
   showState();
