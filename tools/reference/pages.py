@@ -44,7 +44,7 @@ In any other encoding, a password or path consists of the bytes in the file.
 
 _REFUSED = """\
 A node refuses these newer values: the `maxmemory-policy` values `allkeys-lrm` and `volatile-lrm`, the
-event classes `o`, `c`, `S`, `T`, `I` and `V`, and the ACL rules `db=` and `resetdbs`. The event class `a`
+event classes `S`, `T`, `I` and `V`, and the ACL rules `db=` and `resetdbs`. The event class `a`
 (arrays) is ignored, as are ACL rules that name a command or category that only the newer servers have.
 
 The directives below are accepted only with their default values. Each says what would go wrong otherwise.
