@@ -13,7 +13,6 @@ from starling.tools.bench.reports.labels import label
 from starling.tools.bench.reports.markdown import comparison
 from starling.tools.bench.reports.records import BENCHMARK, WORKLOADS, Record
 from starling.tools.bench.sections.catalog import PUBLISHED, SECTIONS
-from starling.tools.bench.sections.write_acks import ASYNC_TITLE, TITLE
 from starling.tools.bench.workloads import catalog
 from starling.tools.lib.errors import AdminError
 
@@ -25,8 +24,8 @@ MARKERS = {
     ),
 }
 _WORST = 8
-_MAIN_ROW = re.compile(rf"[GS]ET(, pipeline 16|, .*: p\d+)?|({TITLE}|{ASYNC_TITLE}).*")
-"""The rows that the page shows whatever their ratio: throughput, latency and the cost of write acks."""
+_MAIN_ROW = re.compile(r"[GS]ET(, pipeline 16|, .*: p\d+)?")
+"""The rows that the page shows whatever their ratio. The workloads already give the cost of write acks."""
 _WHOLE_SECTIONS = {SECTIONS[name].title for name in PUBLISHED}
 
 

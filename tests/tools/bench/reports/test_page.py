@@ -61,7 +61,7 @@ def test_throughput_and_latency_are_shown_even_if_they_are_good(page: Path) -> N
     names = ["GET", "SET, 21,523/s: p99", "SET, acknowledged by a replica, 1 client", "SET, TLS"]
     write_section(page, "2 cores", [*[EVAL] * 8, *(SET._replace(row=name) for name in names)], TITLES)
     text = page.read_text()
-    assert "| GET |" in text and f"| {names[2]} |" in text and "TLS" not in text
+    assert "| GET |" in text and names[2] not in text and "TLS" not in text
     assert "| SET at 21,523 requests per second: p99 latency |" in text
 
 
