@@ -105,7 +105,6 @@ class PoweredCluster(Cluster):
         suspend([int(self._dir(node).pidfile.read_text()) for node in running])
         self.event_log.note(f"cut the power of {running}")
         for node in running:
-            node.is_paused = True
             self._disks[node].cut()
         self._off += running
 

@@ -5,18 +5,23 @@ Each node's pid is verified first, so that an unrelated process never gets a sig
 
 from __future__ import annotations
 
+import math
 import os
 import shutil
+import signal
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
+from threading import RLock, Thread
 
 import psutil
 
 from starling.cluster.server.host import Startup
 from starling.tools.lib.client.connection import Access, Address, Client, ServerError, info, show
+from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.live.processes import Process, process_of
+from starling.tools.lib.local import fork_server
 from starling.tools.lib.local.processes import start_detached
 from starling.tools.lib.nodes import topology
 from starling.tools.testing.event_log import EventLog
@@ -40,8 +45,10 @@ class ExternalProcess:
 
     def poll(self) -> int | None:
         """Returns None while the process is running, and 0 afterwards."""
-        is_alive = self._process.is_running() and self._process.status() != psutil.STATUS_ZOMBIE
-        return None if is_alive else 0
+        with suppress(psutil.NoSuchProcess):
+            if self._process.is_running() and self._process.status() != psutil.STATUS_ZOMBIE:
+                return None
+        return 0
 
     def wait(self) -> int:
         """Waits until the process has exited, even if its parent has not reaped it yet."""
@@ -51,12 +58,14 @@ class ExternalProcess:
 
     def send_signal(self, sig: int) -> None:
         """Sends a signal, unless the process has exited: its pid may have been reused."""
-        if self.poll() is None:
+        with suppress(psutil.NoSuchProcess):
             self._process.send_signal(sig)
 
 
 class ExistingNode(Node):
-    """A node of an existing cluster. It is restarted with its original command line and directory."""
+    """A node of an existing cluster. It is restarted with the command line and directory of its latest
+    process, which someone else may have started, for example with `starling up`.
+    """
 
     def __init__(
         self, address: Address, process: Process, startup: Startup, access: Access, event_log: EventLog
@@ -66,16 +75,72 @@ class ExistingNode(Node):
         super().__init__(folder, self.host, port, startup.arguments, lambda *_: {}, access, event_log)
         self._startup = startup
         self._process = ExternalProcess(process)
+        self._last_signal: signal.Signals | None = None
+        """Our last signal to the node, until a new process serves or someone else has started one."""
+        self._lock = RLock()
+
+    @property
+    def is_stopped_by_others(self) -> bool:
+        """Whether the node is dead or paused, but not through this object."""
+        ours = signal.SIGSTOP if self.is_paused else signal.SIGKILL
+        return not self.is_running and self._last_signal != ours
+
+    def _latest(self) -> fork_server.Process | None:
+        with self._lock, suppress(psutil.NoSuchProcess):
+            if self._process and self._process.poll() is not None and (pid := self._find_pid()):
+                self._process, self._last_signal = ExternalProcess(process := Process(pid)), None
+                Thread(target=self._read_startup, args=(process,), daemon=True).start()
+        return self._process
+
+    def _find_pid(self) -> int | None:
+        """The pidfile names a node before it listens. The search for one without a pidfile is slow."""
+        return self._dir.pid() or (self._dir.listener() if self._is_port_open(self.port) else None)
+
+    def _read_startup(self, process: Process) -> None:
+        """Asks a new process how it was started, so that a restart does not bring back older settings."""
+
+        def missing() -> str:
+            try:
+                if ExternalProcess(process).poll() is None:
+                    startup = _startup_of(client, process)
+                    self._startup = startup if shutil.which(startup.arguments[0]) else self._startup
+            except (AdminError, psutil.Error) as error:
+                return str(error)
+            return ""
+
+        with closing(Client(self.admin.address, self._access)) as client:
+            wait_until("the node's command line", missing, math.inf)
+
+    def _send(self, number: signal.Signals) -> fork_server.Process | None:
+        with self._lock:
+            process = super()._send(number)
+            self._last_signal = number
+        return process
 
     def start(self) -> None:
-        """Starts the process without waiting for it to accept connections."""
-        log = self._dir.log if self._dir.log.exists() else Path("/dev/null")
-        process = start_detached(self._command, self._startup.directory, log, self._startup.environment)
-        # The node outlives this process. Without this, Popen would warn that it is still running.
-        process.returncode = 0
-        self._process = ExternalProcess(Process(process.pid))
-        if self._dir.pidfile.exists():  # `starling down` reads it.
-            self._dir.pidfile.write_text(f"{process.pid}\n")
+        """Starts the process without waiting for it to accept connections, unless someone else just has.
+
+        Raises AdminError if the program cannot be run.
+        """
+        with self._lock:
+            if self._is_alive():
+                return
+            startup = self._startup
+            try:
+                process = start_detached(
+                    startup.arguments, startup.directory, self._dir.log, startup.environment
+                )
+            except OSError as error:
+                raise AdminError(f"the node at port {self.port} did not start: {error}") from error
+            # The node outlives this process. Without this, Popen would warn that it is still running.
+            process.returncode = 0
+            self._process = ExternalProcess(Process(process.pid))
+            if self._dir.pidfile.exists() and self._dir.pid() is None:  # `starling down` reads it.
+                self._dir.pidfile.write_text(f"{process.pid}\n")
+
+    def wait_until_serving(self) -> None:
+        super().wait_until_serving()
+        self._last_signal = None
 
 
 class ExistingCluster(RunningCluster):
@@ -98,6 +163,25 @@ class ExistingCluster(RunningCluster):
             self.wait_failover()
         super().undo_faults()
 
+    def release(self) -> list[Node]:
+        """Undoes only the faults that were injected through this object.
+
+        The nodes that someone else has stopped, as with `starling down`, stay so. They are removed from
+        `nodes` and returned. The cluster may not become healthy without them, so that is then not awaited.
+        """
+        left: list[Node] = [
+            node for node in self.nodes if isinstance(node, ExistingNode) and node.is_stopped_by_others
+        ]
+        if not left:
+            self.heal()
+            return []
+        self.nodes = [node for node in self.nodes if node not in left]
+        for node in left:
+            node.loss = None
+            node.admin.close()
+        self.undo_faults()
+        return left
+
 
 def _startup_of(client: Client, process: Process) -> Startup:
     """Returns how a node was started. Redis cannot say, but `ps` shows its command line."""
@@ -109,7 +193,7 @@ def _startup_of(client: Client, process: Process) -> Startup:
     return Startup(tuple(map(os.fsdecode, arguments)), os.fsdecode(directory), dict(pairs))
 
 
-def find_cluster(where: Address, access: Access) -> RunningCluster:
+def find_cluster(where: Address, access: Access) -> ExistingCluster:
     """Attaches to the cluster at `where`. Raises AdminError unless all nodes reply and are local
     processes.
     """

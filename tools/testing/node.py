@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import shutil
 import signal
+import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -12,6 +13,8 @@ from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
 from threading import Thread
+
+import psutil
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.lib.client.connection import Access, Address, Client
@@ -29,6 +32,8 @@ from starling.tools.testing.health import closed_slots, fetch_view, unserved
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""
 _CLUSTER_FILES = ("nodes.conf", "nodes.conf.recent", "nodes.conf.shared", "nodes.conf.own", "nodes.conf.key")
+_RELEASE_TIMEOUT_S = 2.0
+"""How long a killed node's threads and children may keep its port open."""
 _WATCH_TIMEOUT_S = 1.0
 """The reply timeout of the thread that polls nodes for a failover. It is short so that a paused node does not
 delay polling the others.
@@ -99,8 +104,6 @@ class Node:
         self._access = access
         self._event_log = journal
         self._process: Process | None = None
-        self.is_paused = False
-        """Whether the process is stopped by pause()."""
         self.admin = Client((address, port), access, timeout_s=TIMEOUT_S)
 
     def __repr__(self) -> str:
@@ -118,7 +121,7 @@ class Node:
     @property
     def pid(self) -> int:
         """The id of the node's latest process, or 0 before its first start."""
-        return self._process.pid if self._process else 0
+        return process.pid if (process := self._latest()) else 0
 
     @property
     def standalone_port(self) -> int:
@@ -135,8 +138,28 @@ class Node:
         """Whether the process is alive and not paused."""
         return self._is_alive() and not self.is_paused
 
+    @property
+    def is_paused(self) -> bool:
+        """Whether the process is stopped, by pause() or by anyone else's SIGSTOP."""
+        try:
+            return self._is_alive() and psutil.Process(self.pid).status() == psutil.STATUS_STOPPED
+        except psutil.Error:
+            return False
+
+    def _latest(self) -> Process | None:
+        """Returns the node's latest process, which may have exited."""
+        return self._process
+
     def _is_alive(self) -> bool:
-        return self._process is not None and self._process.poll() is None
+        return (process := self._latest()) is not None and process.poll() is None
+
+    def _is_port_open(self, port: int) -> bool:
+        """Whether any process listens on this port of the node's host."""
+        try:
+            socket.create_connection((self.host, port), timeout=0.1).close()
+        except OSError as error:
+            return isinstance(error, TimeoutError)  # The backlog of a paused process fills up.
+        return True
 
     def _require_alive(self) -> None:
         if not self._is_alive():
@@ -165,7 +188,7 @@ class Node:
             self.record_loss()
             self._event_log.note(f"pause {self.port}")
             self._send(signal.SIGSTOP)
-            self.is_paused = True
+            wait_until(f"{self} to stop", lambda: "it still runs" if self.is_running else "", TIMEOUT_S)
 
     def resume(self) -> None:
         """Resumes a paused process with SIGCONT. If it was failed over meanwhile, it may briefly still act as
@@ -177,7 +200,6 @@ class Node:
         if self.is_paused:
             self._event_log.note(f"resume {self.port}")
             self._send(signal.SIGCONT)
-            self.is_paused = False
             self._on_resumed(self)
 
     def restart(self, *, new_port: bool = False) -> None:
@@ -188,6 +210,12 @@ class Node:
         """
         self.kill()
         port = free_port() if new_port else self.original_port
+        # Another server's reply would pass for this node's, and hide that the node could not start.
+        wait_until(
+            f"port {port} to be free",
+            lambda: "another process listens on it" if self._is_port_open(port) else "",
+            _RELEASE_TIMEOUT_S,
+        )
         self._event_log.note(f"start {self.port}" + (f", now at port {port}" if port != self.port else ""))
         self._dir = NodeDir(self._dir.folder, port)
         self.admin = Client((self.address, port), self._access, timeout_s=TIMEOUT_S)
@@ -207,7 +235,7 @@ class Node:
         wait_until_serving(
             self.admin,
             self._dir,
-            lambda: not self.is_running,
+            lambda: not self._is_alive(),
             advice="(tests log in as the default user, with the option `password`)",
         )
 
@@ -215,11 +243,9 @@ class Node:
         """Kills the process during cleanup. Unlike kill(), it adds nothing to the test's event log and
         expects no failover.
         """
-        self._send(signal.SIGKILL)
-        if self._process is not None:
-            self._process.wait()
+        if process := self._send(signal.SIGKILL):
+            process.wait()
         self.admin.close()
-        self.is_paused = False
 
     def clear(self) -> None:
         """Deletes a dead node's data and nodes.conf. The log is kept."""
@@ -263,9 +289,11 @@ class Node:
         for client in clients:
             client.close()
 
-    def _send(self, number: signal.Signals) -> None:
-        if self._process is not None:
-            self._process.send_signal(number)
+    def _send(self, number: signal.Signals) -> Process | None:
+        """Signals the node's latest process, and returns it."""
+        if process := self._latest():
+            process.send_signal(number)
+        return process
 
 
 def key_in(slots: frozenset[int]) -> str:

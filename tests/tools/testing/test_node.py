@@ -1,10 +1,14 @@
 from __future__ import annotations
 
+import os
+import signal
+
 import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
 from starling.tools.testing.node import key_in
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
@@ -18,6 +22,15 @@ def test_paused_primary_is_failed_over_and_resumes_as_a_replica(starling_cluster
     node.resume()
     starling_cluster.wait_ok()
     assert node.admin.call("ROLE")[0] == b"slave"
+
+
+def test_a_node_that_someone_else_has_paused_is_resumed_by_heal(starling_cluster: Cluster) -> None:
+    node = starling_cluster.replicas_of("a")[0]
+    pid = node.pid
+    os.kill(pid, signal.SIGSTOP)
+    until("the node to stop", lambda: node.is_paused)
+    starling_cluster.heal()
+    assert (node.is_running, node.pid) == (True, pid)
 
 
 def test_node_restarted_on_a_new_port_rejoins(starling_cluster: Cluster) -> None:
